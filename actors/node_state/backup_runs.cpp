@@ -187,6 +187,10 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
   const auto& request = q.store_errand();
   if (!request.again()) sync_backup_targets(machine, info);
   blixard::backups::target_request_info known;
+  known.node = info.self.value();
+  std::get<state::policy_table>(machine.policies().tables().all).items().for_each([&](auto& i) {
+    if (i.message->accepts_local_target()) known.accepted_urls.insert(i.message->url());
+  });
   known.sees = [caller = machine.permissions_of(q.who())](std::string_view tenant) {
     return caller.sees(tenant.empty() ? state::everywhere : tenant);
   };

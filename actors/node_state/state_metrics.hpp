@@ -56,6 +56,7 @@ struct state_metrics {
     backups_by_status[pb::Cover::GOOD].set(seen.vms.good());
     backups_by_status[pb::Cover::FAILING].set(seen.vms.failing());
     backups_by_status[pb::Cover::LATE].set(seen.vms.late());
+    backups_by_status[pb::Cover::LOCAL].set(seen.vms.local());
     failed_tests.set(seen.vms.failed_tests());
     policies_with_problems.set(seen.policies_with_problems);
   }

@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <map>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -24,7 +25,8 @@ constexpr std::uint64_t state_file_max_bytes = 4 * limits::state_max_bytes;
 
 /// If the target holds several clusters, the user must choose one.
 tl::expected<pb::StoredBackup, error> choose_backup(std::vector<pb::StoredBackup> all,
-                                                    const restore_source& from) {
+                                                    const restore_source& from,
+                                                    const std::optional<error>& unread) {
   std::erase_if(all, [&](const pb::StoredBackup& one) {
     return !one.good() || !backups::is_within(one, from.before_ms, from.cluster);
   });
@@ -46,11 +48,13 @@ tl::expected<pb::StoredBackup, error> choose_backup(std::vector<pb::StoredBackup
                                      from.url + " has backups of several clusters: " + list,
                                      "choose one with --cluster ID"));
   }
-  return backups::find_backup(all, from.taken).map_error([&](error e) {
+  const auto found = backups::find_backup(all, from.taken).map_error([&](error e) {
     e.hint = "the oldest backup is from " + format_utc(all.front().taken_ms()) +
              ", the newest from " + format_utc(all.back().taken_ms());
     return e;
   });
+  if (!found) return found;
+  return describe::check_choice(*found, all, from.taken, unread).map([&] { return *found; });
 }
 
 }  // namespace
@@ -71,9 +75,10 @@ tl::expected<std::int64_t, error> parse_before(const std::string& text) {
 
 tl::expected<fetched_state, error> fetch_state(const backup_target& target,
                                                const restore_source& from) {
-  auto all = backups::backups_of(target, {}, {}, {});
+  std::optional<error> unread;
+  auto all = backups::backups_of(target, {}, {}, {}, {}, &unread);
   if (!all) return tl::unexpected(static_cast<const error&>(all.error()));
-  const auto one = choose_backup(std::move(*all), from);
+  const auto one = choose_backup(std::move(*all), from, unread);
   if (!one) return tl::unexpected(one.error());
 
   std::error_code ignored;

@@ -30,6 +30,18 @@ inline constexpr std::size_t recent_manual_max = 10;
 /// The maximum length of pb::ExpiredBackups.taken_ms.
 inline constexpr int expired_listed_max = 10;
 
+/// The runs that a policy with an interval keeps, unless its rules have a number of their own.
+inline constexpr std::uint32_t recent_runs_kept = 24;
+
+/// Returns the rules that apply to a policy. Those for periods keep only one run of each day, so
+/// with them alone, each run at an interval would delete the one before it.
+[[nodiscard]] inline pb::KeepRules keep_rules_of(const pb::Policy& policy) {
+  auto out = policy.keep();
+  if (policy.every_minutes() != 0 && out.last() == 0 && policy.action() != pb::Policy::FOLLOW)
+    out.set_last(recent_runs_kept);
+  return out;
+}
+
 struct dated {
   std::uint32_t date = 0;  // YYYYMMDD
   std::int64_t taken_ms = 0;

@@ -1,6 +1,7 @@
 # Stores backups on a target with restic; see README.md.
 blixard_library(backups
-  LINK blixard_backup_archive blixard_base blixard_disks blixard_formats blixard_messages blixard_proto)
+  LINK blixard_backup_archive blixard_base blixard_describe blixard_disks blixard_formats
+       blixard_messages blixard_proto)
 target_link_libraries(blixard_backups PRIVATE nlohmann_json::nlohmann_json)
 
 # Each backup contains unpack.py, so the program embeds it.

@@ -74,6 +74,8 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kDiskSet, 1, {"disk.set", "I/O limits changed", "change its I/O limits"}},
     {cmd::kDiskSet, 2, {"disk.set", "protected", "protect it"}},
     {cmd::kDiskSet, 3, {"disk.set", "no longer protected", "lift its protection"}},
+    {cmd::kDiskSet, 4, {"disk.set", "left out of backups", "leave it out of backups"}},
+    {cmd::kDiskSet, 5, {"disk.set", "included in backups", "include it in backups"}},
     {cmd::kDiskUndo, 0, {"disk.undo", "copied to $ with its saved blocks", "copy it to $"}},
     {cmd::kDiskMove, 0, {"disk.move", "told to move to pool $", "move it to pool $"}},
     {cmd::kPoolAdd, 0, {"pool.add", "added in $", "add it in $"}},

@@ -66,8 +66,9 @@ class jobs::backup_restorer {
   [[nodiscard]] checked fill_from_copy(const std::string& disk, std::uint64_t bytes);
   [[nodiscard]] checked fill_from_target(const archive::manifest::file& entry,
                                          std::uint64_t bytes_before);
-  [[nodiscard]] tl::expected<std::uint64_t, error> id_of_existing_vm() const;
-  [[nodiscard]] checked choose_backup(std::vector<pb::StoredBackup> all);
+  [[nodiscard]] tl::expected<pb::Vm, error> existing_vm() const;
+  [[nodiscard]] checked choose_backup(std::vector<pb::StoredBackup> all, std::uint64_t existing,
+                                      const std::optional<error>& unread);
   [[nodiscard]] checked read_manifest();
   [[nodiscard]] checked check_vm();
   [[nodiscard]] checked download_disks();

@@ -94,7 +94,7 @@ tl::expected<std::vector<backup_target>, error> jobs::backup_restorer::targets()
   return out;
 }
 
-/// Searches all targets. An unreachable target does not prevent using the backups on the others.
+/// Searches all targets.
 checked jobs::backup_restorer::find() {
   const auto sources = targets();
   if (!sources) return tl::unexpected(sources.error());
@@ -102,27 +102,34 @@ checked jobs::backup_restorer::find() {
     return tl::unexpected(make_error(errc::overloaded,
                                      "the cluster cannot start another task at the moment",
                                      "see `task list`, and run the command again"));
+  const auto existing = existing_vm();
+  if (!existing) return tl::unexpected(existing.error());
   std::vector<pb::StoredBackup> all;
   std::optional<backups::failure> problem;
+  std::optional<error> unread;
   if (all_.services_.take_choice) choice_ = all_.services_.take_choice(wanted_);
   for (const auto& place : *sources) {
     if (choice_.ended()) {
       if (choice_.backups(0).store().url() == place.url) all.push_back(choice_.backups(0));
       continue;
     }
-    const auto listed = backups::backups_of(
+    auto listed = backups::backups_of(
         place, tenant_, wanted_.vm(), {.should_continue = [this] { return should_continue(); }},
-        all_.services_.renamed ? all_.services_.renamed() : backups::current_names{});
-    if (listed)
-      all.insert(all.end(), listed->begin(), listed->end());
-    else
-      problem = listed.error();
+        all_.services_.renamed ? all_.services_.renamed() : backups::current_names{}, &unread);
+    if (!listed) {
+      unread = problem = listed.error();
+      continue;
+    }
+    for (const auto& row : existing->policies())
+      if (row.url() == place.url && !wanted_.has_test())
+        backups::apply_verdict(row.test(), all_.services_.cluster(), existing->id(), *listed);
+    all.insert(all.end(), listed->begin(), listed->end());
   }
   if (!wanted_.store().empty())
     std::erase_if(all, [this](const auto& one) { return one.store().path() != wanted_.store(); });
   if (problem && all.empty()) return failed(*problem);
-  if (problem) add_note("there may be a newer backup: " + problem->message);
-  return choose_backup(std::move(all)).map([&] {
+  if (unread && wanted_.has_test()) add_note("there may be a newer backup: " + unread->message);
+  return choose_backup(std::move(all), existing->id(), unread).map([&] {
     target_ = *std::ranges::find(*sources, backup_.store().url(), &backup_target::url);
     if (wanted_.has_copy() && all_.services_.copy)
       copy_ = all_.services_.copy(wanted_.copy().key());
@@ -143,27 +150,26 @@ checked jobs::backup_restorer::find_copy() {
   return {};
 }
 
-/// Returns the id of the existing VM with this name, or else of the unattached disk if a policy
-/// covers it, or else 0.
-tl::expected<std::uint64_t, error> jobs::backup_restorer::id_of_existing_vm() const {
-  const auto shown = all_.find_vm(job_, tenant_, wanted_.vm());
-  if (shown) return shown->id();
-  if (shown.error().code != errc::not_found) return tl::unexpected(shown.error());
+/// Returns the existing VM with this name, or else the unattached disk if a policy covers it, or
+/// else a VM with the id 0.
+tl::expected<pb::Vm, error> jobs::backup_restorer::existing_vm() const {
+  auto shown = all_.find_vm(job_, tenant_, wanted_.vm());
+  if (shown || shown.error().code != errc::not_found) return shown;
   const auto disk = all_.find_disk(job_, tenant_, wanted_.vm());
-  return disk && !disk->policies().empty() ? disk->id() : 0;
+  return disk && !disk->policies().empty() ? *disk : pb::Vm{};
 }
 
 /// Chooses the backup. Earlier VMs, or VMs of other clusters that share the target, may have had
 /// the same name. Their backups are used only if the existing VM has none, and never for its
 /// recorded verdict.
-checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) {
-  const auto existing = id_of_existing_vm();
-  if (!existing) return tl::unexpected(existing.error());
+checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all,
+                                             std::uint64_t existing,
+                                             const std::optional<error>& unread) {
   const auto cluster = all_.services_.cluster();
   if (is_scheduled())
     std::erase_if(all, [cluster](const auto& one) { return one.store().cluster() != cluster; });
-  auto found = backups::choose_backup(all, wanted_.taken(), cluster, *existing);
-  const bool is_its_own = found && backups::is_store_of(found->store(), cluster, *existing);
+  auto found = backups::choose_backup(all, wanted_.taken(), cluster, existing);
+  const bool is_its_own = found && backups::is_store_of(found->store(), cluster, existing);
   const auto see = all.empty() ? "see `backup list`" : "see `backup list " + wanted_.vm() + "`";
   const auto has_none = [&](const std::string& more, const std::string& hint) {
     is_backup_at_fault_ = is_scheduled();
@@ -171,14 +177,17 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all) 
         make_error(errc::not_found, "VM '" + wanted_.vm() + "' has no good backup" + more, hint));
   };
   if (!found) return has_none(wanted_.taken().empty() ? "" : " that was taken at this time", see);
-  if (*existing != 0 && !is_its_own && records_verdict())
+  if (existing != 0 && !is_its_own && records_verdict())
     return has_none(" of its own: the backups with this name belong to another VM",
                     "`backup run " + wanted_.vm() +
                         "` creates a backup; --taken TIME tests one of the other VM's backups");
+  if (auto ok = describe::check_choice(*found, all, wanted_.taken(), unread);
+      !ok && !wanted_.has_test())
+    return ok;
   const bool is_foreign = found->store().cluster() != cluster;
   if (is_foreign && !wanted_.restore().has_former())
     add_note("the backup is from cluster " + hex_digits(found->store().cluster()));
-  if (!is_foreign && *existing != 0 && !is_its_own)
+  if (!is_foreign && existing != 0 && !is_its_own)
     add_note("the backup is from an earlier VM with the same name");
   if (backups::is_future_dated(*found, unix_time_ms()))
     add_note("that time is in the future, so a clock is or was wrong: " + see);

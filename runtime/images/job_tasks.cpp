@@ -46,6 +46,7 @@ pb::Task task_of(const pb::JobStart& wanted) {
   if (const auto& back = wanted.restore(); wanted.has_restore()) {
     auto out = image_task(back.has_attach() ? back.vm() : "",
                           std::string{tenant_or_default(back.tenant())}, target_vm_of(back));
+    out.set_backup_of(back.vm());
     if (back.has_test() && back.has_copy()) out.set_name(row_key_of(back.copy()));
     out.set_kind(back.has_test()     ? pb::Task::BACKUP_TEST
                  : back.has_attach() ? pb::Task::ATTACH

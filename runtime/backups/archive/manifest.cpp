@@ -191,6 +191,7 @@ void record_vm(pb::Vm vm, manifest& to) {
     one.set_name(disk.name());
     one.set_pool(disk.pool());
     one.set_is_protected(disk.is_protected());
+    one.set_skips_backup(disk.skips_backup());
     if (disk.has_io()) *one.mutable_io() = disk.io();
     if (!disk.meta().stack().empty()) one.mutable_meta()->set_stack(disk.meta().stack());
   }
@@ -222,6 +223,7 @@ std::string text_of(const manifest& m) {
     one.update(manifest_json(f));
     out["attached"].push_back(std::move(one));
   }
+  if (!m.omitted_disks.empty()) out["omitted_disks"] = m.omitted_disks;
   out["spec"] = message_json(m.spec);
   if (m.had.has_uses_4k_blocks()) out["4k_blocks"] = m.had.uses_4k_blocks();
   for (const auto& disk : m.had.disks()) out["disk_settings"].push_back(message_json(disk));
@@ -271,6 +273,9 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   if (j.contains("pci_layout") && !(parse_message(j["pci_layout"], *out.had.mutable_layout()) &&
                                     is_valid_layout(out.had.layout())))
     return unusable_backup(manifest_of(path) + " has invalid PCI addresses");
+  for (const auto& one : list_at(j, "omitted_disks"))
+    if (one.is_string() && is_dns_label(one.get<std::string>()))
+      out.omitted_disks.push_back(one.get<std::string>());
   out.files.push_back(parse_file(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {
     const auto disk = text_at(one, "name");

@@ -41,13 +41,14 @@ struct manifest {
   // For a backup on a target. With layers, each file is a directory (layers/layer.hpp).
   bool has_layers = false;
   bool was_running = true;
-  std::int64_t restored_ms = 0;       // as in pb::Vm
-  bool is_disk = false;               // an unattached disk (messages/domain/disk_as_vm.hpp)
-  std::vector<pb::Network> networks;  // those of the VM and of its services
-  std::vector<pb::Rule> rules;        // those of its tenant, on these networks
-  std::vector<pb::Service> services;  // those that select the VM
-  pb::Restored had;                   // the VM's UUID and addresses, and its disks by name
-  std::vector<file> files;            // the VM's own disk first
+  std::int64_t restored_ms = 0;            // as in pb::Vm
+  bool is_disk = false;                    // an unattached disk (messages/domain/disk_as_vm.hpp)
+  std::vector<pb::Network> networks;       // those of the VM and of its services
+  std::vector<pb::Rule> rules;             // those of its tenant, on these networks
+  std::vector<pb::Service> services;       // those that select the VM
+  pb::Restored had;                        // the VM's UUID and addresses, and its disks by name
+  std::vector<file> files;                 // the VM's own disk first
+  std::vector<std::string> omitted_disks;  // as in pb::StoredBackup
 };
 
 /// Records the VM's settings and identity, including the changes that wait for its next start.

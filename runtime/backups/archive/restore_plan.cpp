@@ -112,8 +112,10 @@ tl::expected<void, error> select_disk(const std::string& name, manifest& m) {
     known.add(m.spec.name());
     for (const auto& one : m.files)
       if (is_dns_label(one.disk)) known.add(one.disk);
-    return unusable_backup("the backup has no such disk", "its disks are: " + known.text(),
-                           errc::not_found);
+    return unusable_backup(std::ranges::contains(m.omitted_disks, name)
+                               ? "that disk had --backup off, so the backup lacks it"
+                               : "the backup has no such disk",
+                           "its disks are: " + known.text(), errc::not_found);
   }
   pb::Restored had;
   *had.add_disks() = restored_of(m).disks(static_cast<int>(file - m.files.begin()));
@@ -125,6 +127,7 @@ tl::expected<void, error> select_disk(const std::string& name, manifest& m) {
   m.spec = std::move(spec);
   m.had = std::move(had);
   m.files = {*file};
+  m.omitted_disks.clear();
   m.is_disk = true;
   return {};
 }
@@ -404,6 +407,8 @@ std::string describe_restore(const manifest& m, const pb::BackupReturn& command,
     add_unattached(note, m, answer.vm());
   else if (uses_manifest)
     note = describe_differences(m, command.create(), command.image(), answer);
+  for (const auto& disk : m.omitted_disks)
+    add_to_note(note, "disk " + disk + " is not restored, because it had --backup off");
   for (const auto& warning : answer.warnings()) add_to_note(note, warning);
   return note;
 }

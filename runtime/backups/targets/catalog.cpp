@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <charconv>
-#include <filesystem>
 #include <map>
 #include <optional>
 #include <utility>
 
+#include "messages/domain/restores.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
@@ -15,16 +15,7 @@ namespace blixard::backups {
 namespace {
 
 store catalog_of(const backup_target& target, const restic_options& options) {
-  return {target, "clusters/catalog", options};
-}
-
-/// Rewords the failure for a missing catalog in terms of the target.
-failure as_target_failure(failure f, const backup_target& target) {
-  if (f.cause != problem::no_store) return f;
-  const bool is_s3 = target.type == backup_target::kind::s3;
-  f.message = "the target " + target.url + (is_s3 ? " is empty" : " is empty, or not mounted");
-  f.hint = is_s3 ? "check its name" : "check its name, and mount it on every node";
-  return f;
+  return {target, catalog_path, options};
 }
 
 /// Parses a catalog entry. Returns nullopt unless its path has the form TENANT/VM.ID or
@@ -95,21 +86,20 @@ tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_targe
 
 }  // namespace
 
-tl::expected<bool, failure> contact(const backup_target& target, bool may_create,
-                                    const restic_options& options) {
-  const auto catalog = catalog_of(target, options);
-  const auto noted = catalog.probe().and_then([&] { return catalog.note({"contact"}); });
-  if (noted) return false;
-  if (noted.error().cause != problem::no_store || !may_create)
-    return tl::unexpected(as_target_failure(noted.error(), target));
-  std::error_code unknown;
-  if (target.type == backup_target::kind::directory &&
-      !std::filesystem::is_directory(target.path, unknown))
-    return tl::unexpected(
-        failure{make_error(errc::not_found, "the directory " + target.path + " does not exist",
-                           "mount it on every node, or create it"),
-                problem::no_store});
-  return catalog.create().map([] { return true; });
+failure as_target_failure(failure f, const backup_target& target) {
+  if (is_config_unreadable(f)) {
+    f.message = "the key of the target " + target.url + " does not open its catalog";
+    f.hint =
+        std::string{
+            "policies that were created at the same moment may have left several "
+            "files in "} +
+        catalog_path + "/keys: move them away, and put back one at a time until the target opens";
+  }
+  if (f.cause != problem::no_store) return f;
+  const bool is_s3 = target.type == backup_target::kind::s3;
+  f.message = "the target " + target.url + (is_s3 ? " is empty" : " is empty, or not mounted");
+  f.hint = is_s3 ? "check its name" : "check its name, and mount it on every node";
+  return f;
 }
 
 store::done announce(const backup_target& target, const pb::BackupStore& which, bool has_backups,
@@ -127,11 +117,9 @@ tl::expected<std::vector<pb::BackupStore>, failure> list_stores(const backup_tar
   return stores_of(target, false, options, renamed);
 }
 
-tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_target& target,
-                                                                std::string_view tenant,
-                                                                std::string_view vm,
-                                                                const restic_options& options,
-                                                                const current_names& renamed) {
+tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
+    const backup_target& target, std::string_view tenant, std::string_view vm,
+    const restic_options& options, const current_names& renamed, std::optional<error>* unread) {
   const auto stores = stores_of(target, true, options, renamed);
   if (!stores) return tl::unexpected(stores.error());
   std::vector<pb::StoredBackup> out;
@@ -139,14 +127,14 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_tar
   for (const auto& one : *stores) {
     if (one.tenant() != tenant || one.vm() != vm) continue;
     auto found = store{target, one.path(), options}.list();
+    const bool is_damaged = is_abandoned(one, *stores);
     if (!found) {
-      if (found.error().cause == problem::damaged)
-        damage = found.error();
-      else if (found.error().cause != problem::no_store)  // listed, but never created
-        return tl::unexpected(found.error());
+      if (found.error().cause == problem::no_store) continue;  // listed, but never created
+      if (found.error().cause != problem::damaged) return tl::unexpected(found.error());
+      damage = found.error();
+      if (unread != nullptr && !is_damaged) *unread = found.error();
       continue;
     }
-    const bool is_damaged = is_abandoned(one, *stores);
     for (auto& backup : *found) {
       if (is_damaged && !backup.cleared()) backup.set_damaged(true);
       *backup.mutable_store() = one;
@@ -158,10 +146,15 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_tar
   return out;
 }
 
-bool was_taken(const pb::StoredBackup& backup, std::string_view time) {
-  std::string begin{time};
-  std::ranges::replace(begin, 'T', ' ');
-  return format_utc(backup.taken_ms()).starts_with(begin);
+void apply_verdict(const pb::BackupTest& test, std::uint64_t cluster, std::uint64_t vm_id,
+                   std::vector<pb::StoredBackup>& all) {
+  const auto newest = std::find_if(all.rbegin(), all.rend(), [&](const auto& b) {
+    return b.good() && is_store_of(b.store(), cluster, vm_id);
+  });
+  const bool is_open = newest != all.rend() && has_damage_since(test, *newest);
+  for (auto& one : all)
+    if (has_found_damage_in(test, one) || (is_open && one.store().path() == newest->store().path()))
+      one.set_damaged(true);
 }
 
 bool is_within(const pb::StoredBackup& backup, std::int64_t before_ms, std::string_view cluster) {

@@ -5,11 +5,13 @@
 // A repository keeps its path when its VM is renamed. The next run adds an entry with the new name.
 //
 // Clusters that share a target share its catalog. The catalog is append-only, so writers never wait
-// for each other. Only the first contact creates it, and a repository is created only after it is
-// listed there. An unmounted directory has no catalog, so nothing is written into it.
+// for each other. Only the first contact creates it (first_contact.hpp), and a repository is
+// created only after it is listed there. An unmounted directory has no catalog, so nothing is
+// written into it.
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -17,8 +19,11 @@
 
 #include "messages/schema/backup_stores.pb.h"
 #include "runtime/backups/targets/store.hpp"
+#include "runtime/describe/backup_choice.hpp"
 
 namespace blixard::backups {
+
+using describe::was_taken;
 
 /// The current names of this cluster's renamed VMs, by path_of_vm(). They override the catalog.
 using current_names = std::map<std::string, std::string>;
@@ -28,10 +33,10 @@ using current_names = std::map<std::string, std::string>;
   return path.substr(0, path.find('-', path.find('.')));
 }
 
-/// Checks that the target is writable with its secrets. Returns true if the catalog was created by
-/// this call.
-[[nodiscard]] tl::expected<bool, failure> contact(const backup_target& target, bool may_create,
-                                                  const restic_options& options);
+inline constexpr const char* catalog_path = "clusters/catalog";
+
+/// Rewords the failure for a missing or unreadable catalog in terms of the target.
+[[nodiscard]] failure as_target_failure(failure f, const backup_target& target);
 
 /// Records in the catalog whether the repository `which` has backups. Stores its path, cluster and
 /// VM name, with the current time as since_ms.
@@ -45,14 +50,18 @@ using current_names = std::map<std::string, std::string>;
 /// Returns the backups of all VMs whose last name this is, in any cluster, oldest first. With an
 /// empty tenant and VM, returns the backups of cluster states. A damaged repository is skipped, and
 /// is an error only if no other one has a backup. A repository that is marked as emptied is still
-/// read, because a run may have written to it at the same time.
+/// read, because a run may have written to it at the same time. `unread` gets the failure of a
+/// skipped repository that has no successor, and may thus have the newest backup.
 [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
     const backup_target& target, std::string_view tenant, std::string_view vm,
-    const restic_options& options, const current_names& renamed = {});
+    const restic_options& options, const current_names& renamed = {},
+    std::optional<error>* unread = nullptr);
+/// Marks the backups in which the last restore test of the VM `vm_id` has found damage. Backups
+/// share their data, so that counts for the whole repository until a run has read all of it. `all`
+/// are those of the tested target, oldest first.
+void apply_verdict(const pb::BackupTest& test, std::uint64_t cluster, std::uint64_t vm_id,
+                   std::vector<pb::StoredBackup>& all);
 
-/// Returns true if the backup's UTC time starts with `time`: "2026-12-26", "2026-12-26T02:00" or
-/// "2026-12-26 02:00:07Z".
-[[nodiscard]] bool was_taken(const pb::StoredBackup& backup, std::string_view time);
 /// Applies --before and --cluster, which is a prefix of the id. 0 and an empty prefix match all.
 [[nodiscard]] bool is_within(const pb::StoredBackup& backup, std::int64_t before_ms,
                              std::string_view cluster);

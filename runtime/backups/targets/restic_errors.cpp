@@ -233,6 +233,11 @@ failure failure_of(const diagnosis& found, const backup_target& target, const st
           found.cause};
 }
 
+bool is_config_unreadable(const failure& f) {
+  return f.cause == problem::damaged &&
+         (has(f.message, "config cannot be loaded") || has(f.message, "config or key "));
+}
+
 bool blames_backup(const failure& f) {
   // These messages indicate data loss only when reading a backup, so they are not in
   // `error_patterns`.

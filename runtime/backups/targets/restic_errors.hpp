@@ -57,6 +57,9 @@ struct diagnosis {
 [[nodiscard]] failure failure_of(const diagnosis& found, const backup_target& target,
                                  const std::string& path);
 
+/// Returns true if the passphrase has opened a key, but that key does not open the repository.
+[[nodiscard]] bool is_config_unreadable(const failure& f);
+
 /// Returns true if a failure to read a backup is the backup's fault: the target responded, but the
 /// data was missing or wrong. Other failures, such as a killed restic, prove nothing about the
 /// backup.

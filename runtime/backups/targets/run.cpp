@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -15,10 +16,12 @@
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/layers/layer_writer.hpp"
 #include "runtime/backups/targets/catalog.hpp"
+#include "runtime/backups/targets/first_contact.hpp"
 #include "runtime/backups/targets/follow.hpp"
 #include "runtime/backups/targets/store.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 
 namespace blixard::backups {
@@ -29,6 +32,8 @@ using upload_result = tl::expected<store::added, failure>;
 constexpr const char* run_directory = "/backup";
 /// A run that deletes this many backups follows a change of the rules, and frees their space.
 constexpr std::uint32_t prune_after_expired = 3;
+/// A reader that delays the deletion of old backups for longer than this causes a warning.
+constexpr std::int64_t reader_patience_ms = 86'400'000;
 
 pb::RunEnd with_outcome(const checked& done, pb::RunEnd end) {
   if (done) return end;
@@ -79,6 +84,8 @@ class backup_run {
     backup_.set_run(run_.id());
     backup_.set_date(run_.date());
     backup_.set_asked(!run_.is_owed());
+    for (const auto& disk : work.vm.disks())
+      if (disk.skips_backup() && !disk.name().empty()) backup_.add_omitted_disks(disk.name());
   }
 
   pb::RunEnd execute() {
@@ -96,6 +103,7 @@ class backup_run {
     result_.set_taken_ms(backup_.taken_ms());
     result_.set_bytes(backup_.bytes());
     result_.set_store(store_at(store_number_).path());
+    result_.set_is_local(is_local_target(target_, environment_.data_dir));
     if (const auto retained = apply_retention(); !retained)
       result_.set_warning("older backups were not deleted: " + retained.error().message);
     if (environment_.rivals && !work_.vm.uuid().empty())
@@ -243,6 +251,9 @@ class backup_run {
     if (!view) return view;
     if (view->vm != run_.vm_id())
       return tl::unexpected(make_error(errc::conflict, "the VM's name now belongs to another VM"));
+    std::erase_if(view->disks, [this](const disks::view_source& disk) {
+      return std::ranges::contains(backup_.omitted_disks(), disk.name);
+    });
     backup_.set_taken_ms(unix_time_ms());
     backup_.set_frozen(view->is_frozen);
     // A suspended guest has writes in its memory that its disks lack.
@@ -269,6 +280,7 @@ class backup_run {
     about.rules = work_.rules;
     about.services = work_.services;
     about.files = std::move(files);
+    about.omitted_disks.assign(backup_.omitted_disks().begin(), backup_.omitted_disks().end());
     backup_.clear_bytes();
     for (const auto& file : about.files) backup_.set_bytes(backup_.bytes() + file.bytes);
     return write_file(directory_ + "/" + manifest_file(backup_), archive::text_of(about), false);
@@ -363,6 +375,7 @@ class backup_run {
     // attempt's data, which takes space that other backups need.
     for (bool may_retry = !existing_backups_.empty();
          !done && done.error().cause == problem::full && run_.attempt() <= 1; may_retry = false) {
+      if (reader()) break;
       (void)forget_unwanted(false);
       if (!store_at(store_number_).prune(false) || !may_retry) break;
       done = upload_once();
@@ -460,12 +473,36 @@ class backup_run {
     });
   }
 
-  /// Deletes old backups. `prune` silently loses data if it runs alongside a writer whose lock was
-  /// removed, so an attempt that may remove locks leaves pruning to the next scheduled run.
+  /// Returns the oldest task of this cluster that restores, tests or browses one of the VM's
+  /// backups. If the leader does not answer, a task that has just begun stands in for it.
+  [[nodiscard]] std::optional<pb::Task> reader() const {
+    if (run_.vm_id() == 0) return std::nullopt;
+    pb::Query q;
+    q.mutable_task_list()->set_tenant(run_.tenant());
+    q.mutable_task_list()->set_only_jobs(true);
+    const auto answer = environment_.look_up(q, options_.should_continue);
+    for (const auto& task : answer.tasks().items())
+      if (task.backup_of() == run_.vm()) return task;
+    if (answer.error() == 0) return std::nullopt;
+    pb::Task unknown;
+    unknown.set_since_ms(unix_time_ms());
+    return unknown;
+  }
+
+  /// Deletes old backups, unless one is being read. `prune` silently loses data if it runs
+  /// alongside a writer whose lock was removed, so an attempt that may remove locks leaves pruning
+  /// to the next scheduled run.
   store::done apply_retention() {
     const auto in = store_at(store_number_);
     const bool had_backups = !existing_backups_.empty();
-    auto done = clear_doubt(in).and_then([this] { return forget_unwanted(true); });
+    auto done = clear_doubt(in);
+    if (const auto task = done && had_backups ? reader() : std::nullopt) {
+      if (unix_time_ms() - task->since_ms() < reader_patience_ms) return {};
+      return local_failure(make_error(errc::conflict, "task " + std::to_string(task->id()) +
+                                                          " has been reading one since " +
+                                                          format_utc(task->since_ms())));
+    }
+    done = done.and_then([this] { return forget_unwanted(true); });
     const bool prunes = run_.prunes() || result_.expired().count() >= prune_after_expired;
     if (!done || !prunes || run_.attempt() > 1) return done;
     if (had_backups) done = in.prune();

@@ -5,7 +5,8 @@
 //
 // An attempt may be killed at any step. A backup without the tag is ignored, and the next good run
 // deletes it. No backup is deleted before a new good one exists, except that a run on a full target
-// first deletes the backups that the policy's rules already exclude.
+// first deletes the backups that the policy's rules already exclude. Nothing is deleted while a
+// task of this cluster reads one of the VM's backups.
 //
 // restic trusts a repository's index, so new backups would inherit existing damage. A repository
 // that fails its check twice is therefore never written again, and the run starts the next one,

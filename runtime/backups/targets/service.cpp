@@ -96,7 +96,7 @@ tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& request
   info.cluster = settings_.here.cluster;
   info.targets = targets_;
   info.renamed = renamed_;
-  info.temporary_directory = settings_.here.data_dir;
+  info.data_dir = settings_.here.data_dir;
   return requests_.ask(request, caller, std::move(info));
 }
 

@@ -7,6 +7,8 @@
 #include <chrono>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <optional>
+#include <ranges>
 #include <set>
 #include <thread>
 
@@ -31,6 +33,7 @@ constexpr std::chrono::minutes long_timeout{30};
 constexpr std::chrono::seconds probe_timeout{25};
 constexpr std::int64_t clock_skew_ms = 15 * std::int64_t{60'000};
 constexpr std::size_t id_bytes = 4;
+constexpr std::string_view omitted_tag = "without=";
 
 std::string text_in(const json& j, const char* key) {
   const auto it = j.find(key);
@@ -67,6 +70,9 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   out.set_doubted(snapshot.has("doubted"));
   out.set_malformed(snapshot.has("malformed"));
   out.set_cleared(snapshot.has("cleared"));
+  for (const auto& tag : snapshot.tags)
+    if (tag.starts_with(omitted_tag) && is_dns_label(tag.substr(omitted_tag.size())))
+      out.add_omitted_disks(tag.substr(omitted_tag.size()));
   out.set_damaged(out.doubted() || out.malformed() || snapshot.has("damaged"));
   out.mutable_provenance()->set_blixard(snapshot.value("blixard"));
   out.mutable_provenance()->set_qemu(snapshot.value("qemu"));
@@ -78,13 +84,15 @@ std::string tags_of(const pb::StoredBackup& b) {
   const auto if_known = [](const char* tag, const std::string& value) {
     return value.empty() ? value : tag + value;
   };
+  std::string omitted;
+  for (const auto& disk : b.omitted_disks()) omitted.append(",").append(omitted_tag).append(disk);
   return "taken=" + std::to_string(b.taken_ms()) + ",run=" + std::to_string(b.run()) +
          ",policy=" + b.policy() + ",date=" + std::to_string(b.date()) +
          ",bytes=" + std::to_string(b.bytes()) + (b.frozen() ? ",frozen" : "") +
          (b.asked() ? ",asked" : "") + (b.has_layers() ? ",layers" : "") +
          (b.stopped() ? ",stopped" : "") + if_known(",blixard=", b.provenance().blixard()) +
          if_known(",qemu=", b.provenance().qemu()) +
-         (b.provenance().replicas_differed() ? ",unequal" : "");
+         (b.provenance().replicas_differed() ? ",unequal" : "") + omitted;
 }
 
 }  // namespace
@@ -199,31 +207,73 @@ tl::expected<std::string, failure> store::read(const pb::StoredBackup& backup,
   return stream(backup, file, append, max_bytes).map([&] { return std::move(out); });
 }
 
+tl::expected<std::vector<std::string>, failure> store::index_files() const {
+  return run_restic(target_, path_, {{"list", "index", "--no-lock"}}, options_)
+      .map([](const std::string& lines) {
+        auto out = lines | std::views::split('\n') | std::ranges::to<std::vector<std::string>>();
+        std::ranges::sort(out);
+        return out;
+      });
+}
+
+/// A prune replaces the index files before it deletes any data. A failure is therefore the backup's
+/// fault only if those files were the same before and after it. `sink` gets each byte once.
+store::done store::read_despite_prunes(const pb::StoredBackup& backup, const byte_sink& sink,
+                                       const std::function<done(const byte_sink&)>& read) const {
+  std::uint64_t passed = 0;
+  const auto resume = [&] {
+    return read([&, known = passed](std::string_view bytes) mutable {
+      const auto skipped = std::min<std::uint64_t>(known, bytes.size());
+      known -= skipped;
+      bytes.remove_prefix(skipped);
+      passed += bytes.size();
+      return sink(bytes);
+    });
+  };
+  std::optional<std::vector<std::string>> index;
+  for (int repeats = 0; repeats <= repeated_reads_max; ++repeats) {
+    auto result = resume();
+    if (result || !blames_backup(result.error())) return result;
+    auto now = index_files();
+    if (!now) return tl::unexpected(now.error());
+    if (std::exchange(index, *now) != *now) continue;
+    const auto left = list();
+    if (!left) return tl::unexpected(left.error());
+    if (std::ranges::contains(*left, backup.taken_ms(), &pb::StoredBackup::taken_ms)) return result;
+    return tl::unexpected(failure{make_error(
+        errc::not_found, "the backup was deleted while it was read", "see `backup list`")});
+  }
+  return tl::unexpected(failure{make_error(
+      errc::invalid_state, "the repository " + path_ + " has kept changing while it was read",
+      "run the command again when no backup or prune is writing to it")});
+}
+
 /// `backup protect` may have changed the backup's id meanwhile. It is then found by its tags, for
 /// which restic must read all snapshots.
 store::done store::stream(const pb::StoredBackup& backup, const std::string& path,
-                          std::function<bool(std::string_view)> sink,
-                          std::uint64_t max_bytes) const {
-  bool has_begun = false;
-  const auto dump_of = [&](std::vector<std::string> words) {
-    words.insert(words.begin(), {"dump", "--no-lock"});
-    words.push_back(path);
-    const auto pass_on = [&](std::string_view bytes) {
-      has_begun = has_begun || !bytes.empty();
-      return sink(bytes);
+                          const byte_sink& sink, std::uint64_t max_bytes) const {
+  return read_despite_prunes(backup, sink, [&](const byte_sink& take) {
+    bool has_begun = false;
+    const auto dump_of = [&](std::vector<std::string> words) {
+      words.insert(words.begin(), {"dump", "--no-lock"});
+      words.push_back(path);
+      const auto pass_on = [&](std::string_view bytes) {
+        has_begun = has_begun || !bytes.empty();
+        return take(bytes);
+      };
+      return run_restic(target_, path_,
+                        {.words = std::move(words),
+                         .timeout = long_timeout,
+                         .sink = pass_on,
+                         .output_max_bytes = max_bytes},
+                        options_)
+          .map([](const std::string&) {});
     };
-    return run_restic(target_, path_,
-                      {.words = std::move(words),
-                       .timeout = long_timeout,
-                       .sink = pass_on,
-                       .output_max_bytes = max_bytes},
-                      options_)
-        .map([](const std::string&) {});
-  };
-  auto by_id = dump_of({backup.id()});
-  if (by_id || has_begun || by_id.error().cause != problem::other) return by_id;
-  auto by_tags = dump_of({"--tag", "good,taken=" + std::to_string(backup.taken_ms()), "latest"});
-  return by_tags || has_begun ? by_tags : by_id;
+    auto by_id = dump_of({backup.id()});
+    if (by_id || has_begun || by_id.error().cause != problem::other) return by_id;
+    auto by_tags = dump_of({"--tag", "good,taken=" + std::to_string(backup.taken_ms()), "latest"});
+    return by_tags || has_begun ? by_tags : by_id;
+  });
 }
 
 store::done store::dump(const pb::StoredBackup& backup, const std::string& file,
@@ -263,12 +313,15 @@ store::done store::check_files(const pb::StoredBackup& backup,
     }
     return is_valid = is_valid && line.size() < limits::MiB;
   };
-  const auto listed = run_restic(target_, path_,
-                                 {.words = {"ls", "--json", "--no-lock", backup.id()},
-                                  .timeout = long_timeout,
-                                  .sink = take,
-                                  .output_max_bytes = 4 * limits::GiB},
-                                 options_);
+  const auto listed = read_despite_prunes(backup, take, [&](const byte_sink& sink) {
+    return run_restic(target_, path_,
+                      {.words = {"ls", "--json", "--no-lock", backup.id()},
+                       .timeout = long_timeout,
+                       .sink = sink,
+                       .output_max_bytes = 4 * limits::GiB},
+                      options_)
+        .map([](const std::string&) {});
+  });
   if (is_valid && !listed) return tl::unexpected(listed.error());
   if (is_valid && found.size() == files.size()) return {};
   return tl::unexpected(failure{
@@ -281,7 +334,9 @@ store::done store::extract(const pb::StoredBackup& backup, const std::vector<std
   restic_call call{{"restore", "--no-lock", "--verify", "--target", to, backup.id()}, long_timeout};
   call.cpus = cpus_for_backup(std::thread::hardware_concurrency());
   for (const auto& file : files) call.words.push_back("--include=/" + file);
-  return run_restic(target_, path_, call, options_).map([](const std::string&) {});
+  return read_despite_prunes(backup, {}, [&](const byte_sink&) {
+    return run_restic(target_, path_, call, options_).map([](const std::string&) {});
+  });
 }
 
 // ---------------------------------------------------------------- writing
@@ -304,6 +359,21 @@ store::done store::change(const restic_call& call) const {
 }
 
 store::done store::create() const { return change({{"init"}}); }
+
+store::done store::keep_only_key_for(const std::string& passphrase) const {
+  const auto output = write({{"key", "list", "--json"}});
+  if (!output) return tl::unexpected(output.error());
+  const auto keys = json::parse(*output, nullptr, false);
+  if (!keys.is_array()) return tl::unexpected(parse_failure());
+  for (const auto& key : keys) {
+    const auto id = text_in(key, "id");
+    if (hex_decode(id).empty()) return tl::unexpected(parse_failure());
+    if (key.value("current", json{}) == true) continue;
+    if (auto removed = change({{"key", "remove", id}}); !removed) return removed;
+  }
+  return change(
+      {.words = {"key", "passwd", "--new-password-file", "/dev/fd/0"}, .input = passphrase});
+}
 
 /// Passes files instead of a pipe. If a pipe's writer died, restic would store the partial data as
 /// a complete backup.

@@ -7,7 +7,8 @@
 //
 // The other files have the formats of `cluster backup` and `backup create`. All other information
 // about a backup is in its snapshot's tags. Readers take no lock, so a read-only target can be
-// read.
+// read. A prune can therefore move the data that they are about to read; they then start restic
+// again, and continue where they were.
 #pragma once
 
 #include <cstdint>
@@ -63,6 +64,9 @@ struct tagged {
 class store {
  public:
   using done = tl::expected<void, failure>;
+  using byte_sink = std::function<bool(std::string_view)>;
+  /// How often a read is repeated while the repository keeps changing.
+  static constexpr int repeated_reads_max = 4;
   /// Which existing locks a writer may remove.
   enum class locks : std::uint8_t {
     remove_stale,      // Locks of dead processes on this host, and locks older than 30 minutes.
@@ -90,8 +94,7 @@ class store {
       std::uint64_t max_bytes = index_max_bytes) const;
   /// Passes a file's content, or a directory as a tar archive, to `sink` until that returns false.
   [[nodiscard]] done stream(const pb::StoredBackup& backup, const std::string& path,
-                            std::function<bool(std::string_view)> sink,
-                            std::uint64_t max_bytes = UINT64_MAX) const;
+                            const byte_sink& sink, std::uint64_t max_bytes = UINT64_MAX) const;
   /// Restores a file to the new file `to`, without syncing it. Removes `to` on failure.
   [[nodiscard]] done dump(const pb::StoredBackup& backup, const std::string& file,
                           const std::string& to, std::uint64_t max_bytes = UINT64_MAX) const;
@@ -104,6 +107,8 @@ class store {
                              const std::string& to) const;
 
   [[nodiscard]] done create() const;
+  /// Replaces all keys by one with that passphrase.
+  [[nodiscard]] done keep_only_key_for(const std::string& passphrase) const;
   struct added {
     std::string id;
     std::uint64_t bytes = 0;   // new data, before compression
@@ -140,6 +145,9 @@ class store {
   [[nodiscard]] done prune(bool may_repack = true) const;
 
  private:
+  [[nodiscard]] tl::expected<std::vector<std::string>, failure> index_files() const;
+  [[nodiscard]] done read_despite_prunes(const pb::StoredBackup& backup, const byte_sink& sink,
+                                         const std::function<done(const byte_sink&)>& read) const;
   [[nodiscard]] tl::expected<std::string, failure> write(const restic_call& call) const;
   [[nodiscard]] done change(const restic_call& call) const;
   [[nodiscard]] failure parse_failure() const;

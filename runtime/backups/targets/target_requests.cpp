@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "messages/domain/provenance.hpp"
-#include "messages/domain/restores.hpp"
 #include "messages/domain/standby.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/targets/catalog.hpp"
+#include "runtime/backups/targets/first_contact.hpp"
 #include "runtime/base/os/capabilities.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
@@ -26,8 +26,7 @@ class request_runner {
                  const std::function<bool()>& should_continue)
       : request_(request),
         info_(info),
-        options_{.should_continue = should_continue,
-                 .temporary_directory = info.temporary_directory} {}
+        options_{.should_continue = should_continue, .temporary_directory = info.data_dir} {}
 
   /// A listing skips a target that fails, and reports the failure in a note.
   tl::expected<pb::StoreReport, error> execute() {
@@ -44,6 +43,7 @@ class request_runner {
       // A client would take `unavailable` to mean that the node itself is unreachable.
       if (failed->code == errc::unavailable) failed->code = errc::invalid_state;
       report_.add_notes(failed->message);
+      unread_ = failed;
     }
     if (request_.has_protect() || request_.list().newest()) {
       if (failed && candidates_.empty()) return tl::unexpected(*failed);
@@ -100,8 +100,11 @@ class request_runner {
     if (request_.has_remove()) return remove(target, request_.remove());
     if (request_.has_protect() || request_.list().newest()) return collect(target);
     if (request_.has_list()) return list(target, request_.list());
-    return contact(target, request_.contact().may_create(), options_).map([this](bool created) {
+    const contact_settings how{request_.contact().may_create(),
+                               hex_digits(info_.cluster) + "-" + std::to_string(info_.node)};
+    return contact(target, how, options_).map([&](bool created) {
       report_.set_created(created);
+      report_.set_is_local(is_local_target(target, info_.data_dir));
     });
   }
 
@@ -110,21 +113,12 @@ class request_runner {
     *report_.add_backups() = std::move(backup);
   }
 
-  /// Returns the VM's backups, with the verdict of its last test. Backups share their data, so
-  /// damage in one counts for its whole repository until a run has read all of that.
+  /// Returns the VM's backups, with the verdict of its last test.
   [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> backups_with_verdict(
-      const backup_target& target, const std::string& tenant, const std::string& vm) const {
-    auto all = backups_of(target, tenant_or_default(tenant), vm, options_, info_.renamed);
-    const auto test = info_.tests.find(target.url);
-    if (!all || test == info_.tests.end()) return all;
-    const auto newest = std::find_if(all->rbegin(), all->rend(), [this](const auto& b) {
-      return b.good() && is_in_use(b.store());
-    });
-    const bool is_open = newest != all->rend() && has_damage_since(test->second, *newest);
-    for (auto& one : *all)
-      if (has_found_damage_in(test->second, one) ||
-          (is_open && one.store().path() == newest->store().path()))
-        one.set_damaged(true);
+      const backup_target& target, const std::string& tenant, const std::string& vm) {
+    auto all = backups_of(target, tenant_or_default(tenant), vm, options_, info_.renamed, &unread_);
+    if (const auto test = info_.tests.find(target.url); all && test != info_.tests.end())
+      apply_verdict(test->second, info_.cluster, info_.vm_id, *all);
     return all;
   }
 
@@ -143,9 +137,13 @@ class request_runner {
   store::done list(const backup_target& target, const pb::StoreErrand::Listing& wanted) {
     if (!wanted.vm().empty())
       return backups_with_verdict(target, wanted.tenant(), wanted.vm())
-          .map([this](const std::vector<pb::StoredBackup>& all) {
-            for (const auto& one : all)
-              if (is_within(one, 0, request_.list().cluster())) add(one);
+          .map([&](std::vector<pb::StoredBackup> all) {
+            const bool is_local = !info_.accepted_urls.contains(target.url) &&
+                                  is_local_target(target, info_.data_dir);
+            for (auto& one : all) {
+              one.set_is_local(is_local && one.store().cluster() == info_.cluster);
+              if (is_within(one, 0, wanted.cluster())) add(one);
+            }
             explain(all);
           });
     auto stores = list_stores(target, options_, info_.renamed);
@@ -163,8 +161,7 @@ class request_runner {
   /// Collects the candidates for a request that is about one backup.
   store::done collect(const backup_target& target) {
     const auto of = [&](const auto& wanted) {
-      return backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_,
-                        info_.renamed);
+      return backups_with_verdict(target, wanted.tenant(), wanted.vm());
     };
     targets_.push_back(target);
     return (request_.has_protect() ? of(request_.protect()) : of(request_.list()))
@@ -214,7 +211,7 @@ class request_runner {
                                        "--cluster: the ids of several clusters begin like that",
                                        "give the whole id: see `backup list`"));
     const auto chosen = choose_backup(
-        std::move(matching), request_.has_protect() ? request_.protect().taken() : wanted.taken(),
+        matching, request_.has_protect() ? request_.protect().taken() : wanted.taken(),
         info_.cluster, info_.vm_id);
     if (!chosen) return tl::unexpected(chosen.error());
     const auto& where = chosen->store();
@@ -224,6 +221,9 @@ class request_runner {
                         why.hint);
     };
     if (!request_.has_protect()) {
+      if (auto ok = describe::check_choice(*chosen, matching, wanted.taken(), unread_);
+          !ok && !wanted.is_for_test())
+        return ok;
       add(*chosen);
       for (const auto& one : info_.copies)
         if (is_same_backup(one, *chosen)) *report_.mutable_backups(0)->mutable_copy() = one.copy();
@@ -343,6 +343,7 @@ class request_runner {
   pb::StoreReport report_;
   std::vector<backup_target> targets_;  // those that collect() has searched
   std::vector<pb::StoredBackup> candidates_;
+  std::optional<error> unread_;  // a target or repository that may have further backups
 };
 
 }  // namespace
@@ -378,8 +379,11 @@ tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand&
   if (request.list().newest()) fresh.request = request;
   fresh.thread = std::thread{[this, &fresh, request, known = std::move(info)] {
     drop_capabilities();
+    const bool may_create = request.contact().may_create();
+    const auto turn =
+        may_create ? std::unique_lock{creation_mutex_} : std::unique_lock<std::mutex>{};
     fresh.end = execute_target_request(request, known, [&] {
-      return !stopping_ && (request.has_remove() || request.has_protect() ||
+      return !stopping_ && (request.has_remove() || request.has_protect() || may_create ||
                             clock::now() - fresh.asked.load() < timeout);
     });
     fresh.has_ended = true;

@@ -10,6 +10,8 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <mutex>
+#include <set>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -26,6 +28,7 @@ namespace blixard::backups {
 /// The cluster information that a request needs.
 struct target_request_info {
   std::uint64_t cluster = 0;
+  std::uint64_t node = 0;
   std::vector<pb::BackupTarget> targets;
   std::uint64_t vm_id = 0;  // id of the existing VM with the requested name; 0 if there is none
   std::map<std::string, pb::BackupTest> tests;  // that VM's last restore tests, by target URL
@@ -34,7 +37,8 @@ struct target_request_info {
   /// For Listing.checks_target: the answer from the copies, and the target that they came from.
   pb::StoreReport from_copies;
   pb::BackupTarget followed;
-  std::string temporary_directory;  // see restic_options
+  std::string data_dir;
+  std::set<std::string> accepted_urls;  // of the policies with Policy.accepts_local_target
   /// Returns true if the caller may see the tenant. An empty name stands for objects without a
   /// tenant.
   std::function<bool(std::string_view tenant)> sees;
@@ -55,8 +59,8 @@ class target_requests {
   static constexpr std::size_t running_max = 4;
   /// Includes finished requests. At the limit, the oldest finished one is dropped.
   static constexpr std::size_t known_max = 32;
-  /// A client that has not polled for this long is considered disconnected. A deletion continues
-  /// without its client.
+  /// A client that has not polled for this long is considered disconnected. A request that
+  /// changes the target continues without its client.
   static constexpr std::chrono::seconds timeout{20};
 
   target_requests() = default;
@@ -86,6 +90,7 @@ class target_requests {
   [[nodiscard]] bool reserve_slot();
 
   std::atomic<bool> stopping_{false};
+  std::mutex creation_mutex_;  // see contact_settings::node
   std::map<std::pair<std::string, std::uint64_t>, std::unique_ptr<one>>
       requests_;  // by caller and id
 };

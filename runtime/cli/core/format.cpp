@@ -141,6 +141,7 @@ disk_row shown_disk(const pb::Disk& d, std::string_view tenant, std::string_view
   row.leaving = d.leaving();
   row.is_surveyed = d.has_survey();
   row.is_protected = d.is_protected();
+  row.skips_backup = d.skips_backup();
   row.meta = d.meta();
   row.guest_bytes = d.guest_bytes();
   if (d.has_live_move()) row.live_move = d.live_move();

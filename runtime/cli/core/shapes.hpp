@@ -64,6 +64,7 @@ struct disk_row {
   pb::ObjectMeta meta = {};
   bool is_surveyed = false;  // the cluster still looks for its newest replica
   bool is_protected = false;
+  bool skips_backup = false;
   std::optional<pb::LiveMove> live_move = {};
 };
 /// A VM or a disk whose files the nodes have found, and for which no replica accounts.

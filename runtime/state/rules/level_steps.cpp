@@ -55,6 +55,7 @@ void enter_level(const command_context& w, std::uint32_t level, cluster_id clust
   if (reaches(retention_records_level) || reaches(recovered_retention_level))
     record_policies_in_snapshots(w);
   if (reaches(host_protection_level)) clear_unchecked_host_access(w.tables);
+  if (reaches(safe_backups_level)) add_detached_disks_to_policies(w);
   if (now < problems_level) update_missing_networks(w);
   if (now < rescue_level)
     all.frozen().inventory.nodes.for_each([&](const node_usage& n) {

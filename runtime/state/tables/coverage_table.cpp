@@ -26,11 +26,12 @@ std::string cover_key(std::string_view policy, std::uint64_t vm) {
 pb::Cover::Standing status_of(const pb::Cover& row) noexcept {
   if (row.late_ms() != 0) return pb::Cover::LATE;
   if (row.has_failure()) return pb::Cover::FAILING;
-  return row.good_id() == 0 ? pb::Cover::NEVER : pb::Cover::GOOD;
+  if (row.good_id() == 0) return pb::Cover::NEVER;
+  return row.is_local() ? pb::Cover::LOCAL : pb::Cover::GOOD;
 }
 
 bool has_problem(const pb::Cover& row) noexcept {
-  return status_of(row) >= pb::Cover::FAILING || row.has_untried() ||
+  return row.late_ms() != 0 || row.has_failure() || row.has_untried() ||
          row.test().verdict() == pb::BackupTest::FAILED;
 }
 
@@ -75,13 +76,15 @@ void coverage_table::count(const pb::Cover& row, bool is_added) {
   const auto standing = status_of(row);
   n.set_never(changed(n.never(), standing == pb::Cover::NEVER));
   n.set_good(changed(n.good(), standing == pb::Cover::GOOD));
+  n.set_local(changed(n.local(), standing == pb::Cover::LOCAL));
   n.set_failing(changed(n.failing(), standing == pb::Cover::FAILING));
   n.set_late(changed(n.late(), standing == pb::Cover::LATE));
   n.set_failed_tests(changed(n.failed_tests(), row.test().verdict() == pb::BackupTest::FAILED));
   n.set_misfits(changed(n.misfits(), !row.followed().misfit().empty()));
   n.set_owed(changed(n.owed(), wants_run));
   if (has_problem(row)) update_set(problem_rows, row.key());
-  if (n.never() + n.good() + n.failing() + n.late() == 0) tallies_.erase(policy_key_of(row));
+  if (n.never() + n.good() + n.local() + n.failing() + n.late() == 0)
+    tallies_.erase(policy_key_of(row));
 }
 
 }  // namespace blixard::state

@@ -38,6 +38,7 @@ ELSEWHERE = {
     "integration/stores/standby_test.py": {"standby.late", "standby.does_not_fit", "standby.split_brain"},
     "integration/page/backups_test.py": {"policy.paused"},
     "integration/stores/scheduled_test.py": {"backup.missing", "policy.skipped"},
+    "integration/stores/defaults_test.py": {"backup.local"},
     "unit/consensus/controllers/skipped_work_test.cpp": {"disk.unverified"},
 }
 # Passes the test of KVM once the file `works` exists, and emulates all the same.
@@ -346,7 +347,7 @@ class Guests(ProblemCase):
         target = self.directory / "target"
         target.mkdir()
         self.nodes.ok("policy", "create", "nightly", "--all", "--to", str(target), "--secrets",
-                      str(self.restic.secrets), "--test", "off", "--cluster-state", "off")
+                      str(self.restic.secrets), "--test", "off", "--cluster-state", "off", "--local-target", "on")
         target.rename(self.directory / "unmounted")
         target.touch()
         self.nodes.ctl("backup", "run", "db")

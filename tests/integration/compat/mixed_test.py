@@ -68,6 +68,7 @@ class MixedVersions(Case):
                 ("fail", f"disk delete {tag}-d"),
                 ("ok", f"disk set {tag}-d --size 2M"),
                 ("fail", f"disk set {tag}-d --size 1M"),
+                ("ok" if tag == "three" else "fail", f"disk set {tag}-d --backup off"),
                 ("ok", f"disk detach {tag}-d"),
                 ("fail", "disk detach none"),
                 ("ok", f"disk attach {tag}-d {tag}"),

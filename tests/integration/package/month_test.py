@@ -340,7 +340,7 @@ class Month(unittest.TestCase):
             self.any_host().write("/root/secrets", self.site.secrets)
             at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
             self.blixard(f"policy create nightly --all --at {at} --zone UTC --keep 7d,4w,6m --test off",
-                         "--to", self.site.target, "--secrets", "/root/secrets")
+                         "--to", self.site.target, "--secrets", "/root/secrets", "--local-target", "on")
             first = self.back_up()
         with self.step("back up the changes"):
             second = self.back_up()

@@ -189,7 +189,7 @@ class Service(InContainer):
         self.run_inside("blixard", "wait", "vm", "db", "--timeout", DEADLINE_SECONDS)
         at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
         self.run_inside("blixard", "policy", "create", "nightly", "--vm", "db", "--at", at, "--zone", "Europe/London",
-                        "--to", "/srv/backups", "--secrets", "/root/secrets")
+                        "--to", "/srv/backups", "--secrets", "/root/secrets", "--local-target", "on")
         output = self.run_inside("blixard", "backup", "run", "db", check=False)
         self.run_inside("blixard", "vm", "delete", "db", "--force", "--now")
         self.run_inside("blixard", "wait", "vm", "db", "--for", "deleted", "--timeout", DEADLINE_SECONDS)

@@ -37,7 +37,7 @@ class FurnishedCluster(DemoCluster):
             "access grant vera viewer --tenant shop",
             f"notify create ops --webhook http://127.0.0.1:{free_port()}/hook",
             f"policy create nightly --tenant shop --label tier=web --to {self.directory}/backups --secrets {secrets} "
-            "--test off --at 02:00 --zone UTC",
+            "--test off --at 02:00 --zone UTC --local-target on",
             "wait vm cart --tenant shop",
             "snapshot create cart cart@before-upgrade --tenant shop",
             "backup run cart --tenant shop",

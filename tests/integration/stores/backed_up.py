@@ -21,7 +21,7 @@ class BackedUp(Case):
         self.restic = restic.Restic(self.directory)
         self.target = self.directory / "target"
         self.target.mkdir()
-        self.background = concurrent.futures.ThreadPoolExecutor()
+        self.background = concurrent.futures.ThreadPoolExecutor(16)
         self.addCleanup(self.background.shutdown, wait=False)
 
     def start(self, *flags, nodes=1, more=b""):
@@ -47,10 +47,10 @@ class BackedUp(Case):
         cluster.ok("wait", "vm", "web", "--for=stopped", timeout=TIMEOUT)
         return cluster
 
-    def policy(self, *flags, to=None, secrets=None):
-        """Returns the command that creates the policy."""
+    def policy(self, *flags, to=None, secrets=None, local=("--local-target", "on")):
+        """Returns the command that creates the policy. A test's target is on the file system of its disks."""
         at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
-        return ("policy", "create", "nightly", "--vm", "web", "--at", at, "--zone", "UTC", "--test", "off",
+        return ("policy", "create", "nightly", "--vm", "web", "--at", at, "--zone", "UTC", "--test", "off", *local,
                 "--to", str(to or self.target), "--secrets", str(secrets or self.restic.secrets), *flags)
 
     def back_up(self, cluster):

@@ -66,6 +66,7 @@ class ByTheManual(BackedUp):
         return done.stdout
 
     def wait_for_backups(self):
+        self.host.ok("policy", "set", "nightly", "--local-target", "on")  # the test's target may be beside its disks
         eventually("the VM has a good backup", lambda: self.host.ok("policy", "show", "nightly")["counts"]["good"] == 1,
                    BACKGROUND_TIMEOUT)
         self.wait_for_state_backup(self.host)

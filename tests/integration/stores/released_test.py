@@ -49,7 +49,7 @@ class Released(BackedUp):
         cluster.ok("image", "add", "counter", str(self.directory / "disk.raw"))
         cluster.ok("vm", "create", "web", "--image", "counter", "--memory", "32M", "--node", "1")
         self.run_and_stop(cluster)
-        cluster.ok(*self.policy("--cluster-state", "off", "--keep", "3"))
+        cluster.ok(*self.policy("--cluster-state", "off", "--keep", "3", local=()))
         self.back_up(cluster)
         cluster.ok("snapshot", "create", "web@old")
 

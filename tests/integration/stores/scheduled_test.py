@@ -103,7 +103,8 @@ class Scheduled(BackedUp):
             operator.ok("policy", "create", f"snap-{tenant}", "--do", "snapshot", *web, *self.daily(BACKUP),
                         "--keep", "1d")
             alice.ok("policy", "create", f"backup-{tenant}", *web, *self.daily(BACKUP), "--keep", "1d", "--expect",
-                     "done", "--check-share", "all", "--to", self.target, "--secrets", self.restic.secrets)
+                     "done", "--check-share", "all", "--to", self.target, "--secrets", self.restic.secrets,
+                     "--local-target", "on")
         alice.ok("quota", "set", "shop", "--vms", "1")  # leaves no room for a test VM
         alice.ok("vm", "create", "archive", "--image", "archive", "--memory", "32M", "--replicas", "2", "--wait")
         alice.ok("vm", "create", "job", "--image", "archive", "--memory", "32M", "--stopped", "--ttl", "5s")

@@ -35,7 +35,7 @@ class Suspect(BusyVm):
         self.start_nodes(2, RELEASED)
         nodes, file = self.nodes, str(self.directory / "old.qcow2")
         self.start_vm()
-        nodes.ok(*self.policy("--cluster-state", "off", "--keep", "3"))
+        nodes.ok(*self.policy("--cluster-state", "off", "--keep", "3", local=()))
         self.back_up(nodes)
         nodes.ok("snapshot", "create", "web@running")
         self.assertTrue(self.warns("backup", "create", "web", file))

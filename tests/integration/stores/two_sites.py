@@ -93,7 +93,7 @@ class TwoSites(BackedUp):
                 "--track-changes", *flags, "--wait")
 
     def back_up_to_target(self, site, *flags):
-        site.ok("policy", "create", "dr", "--all", "--tenant", "*", "--unattached-disks", "on", "--cluster-state",
+        site.ok("policy", "create", "dr", "--all", "--tenant", "*", "--local-target", "on", "--cluster-state",
                 "off", *never(), "--to", self.target, "--secrets", self.restic.secrets, *flags)
         site.ok("policy", "run", "dr", "--wait")
 

@@ -105,7 +105,8 @@ VALUES = {
            "network_config": ("version: 2\n", "version: 2\nethernets: {}\n"), "tenant": TENANTS,
            "state": ("stopped", "running", PROCESS)},
     "disk": {"size": SIZES, "pool": ("fast", "slow"), "replicas": ("1", "2"), "protection": ("on", "off"),
-             "tenant": TENANTS, "vm": ("a", "b"), "iops": ("100", "200"), "bandwidth": SIZES},
+             "tenant": TENANTS, "vm": ("a", "b"), "iops": ("100", "200"), "bandwidth": SIZES,
+             "backup": ("off", "on")},
     "service": {"select": PAIRS, "publish": (["21@N:22"], ["22@N:53/udp"]), "network": ("lan", "lan2"),
                 "ip": ("10.7.0.201", "10.7.0.202", {"network": "lan"}), "tenant": TENANTS},
     "policy": {"do": ("snapshot", "stop", {"at": "03:00"}), "label": (["none=1"], ["none", "none!=2"]),
@@ -119,7 +120,7 @@ VALUES = {
                "from": ("@DIR/target", "@DIR/target2", FOLLOW), "pool": ("fast", "slow", FOLLOW),
                "map_pool": ({"a": "fast"}, {"a": "slow", "b": "fast"}, FOLLOW), "late_after": ("2h", "3h", FOLLOW),
                "map_network": ({"a": "lan"}, {"a": "lan2", "b": "lan"}, FOLLOW),
-               **dict.fromkeys(("test", "unattached_disks", "cluster_state"), (..., ..., BACKUP))},
+               **dict.fromkeys(("test", "unattached_disks", "cluster_state", "local_target"), (..., ..., BACKUP))},
 }
 # What the objects refer to.
 SURROUNDINGS = {

@@ -86,6 +86,18 @@ def backup_unattached_disk(s):
 
 
 @operation
+def leave_disk_out(s):
+    """A detached disk with --backup off gets no backup. A later step must be able to back it up again."""
+    name = a_disk(s, *s.world.detached)
+    if name not in s.world.detached:
+        raise Refused
+    s.rig.ok("disk", "set", name, *s.slot.of_tenant, "--backup", "off")
+    with contextlib.suppress(Refused):
+        s.attempt("backup", "run", name, *s.slot.of_tenant, must=["is left out of backups"])
+    s.rig.ok("disk", "set", name, *s.slot.of_tenant, "--backup", "on")
+
+
+@operation
 def rename_and_back(s):
     """The VM's backups follow it."""
     revive_all(s)

@@ -660,7 +660,7 @@ def prepare(rig):
     for tenant in ("default", "shop"):
         rig.ok("policy", "create", f"nightly-{tenant}", "--all", "--tenant", tenant, "--keep", "2", *never_due(),
                "--cluster-state", "off", "--to", str(rig.directory / "target"), "--secrets", str(rig.restic.secrets),
-               "--unattached-disks", "on")
+               "--local-target", "on")
 
 
 def delete_standby(s):

@@ -49,7 +49,7 @@ LEAD_UP = {name: before.split() for before, names in {
     "create backup_create": "backup_restore import_disk",
     "create backup_run": "backup_attach backup_protect backup_restore_disk backup_restore_from_target",
     "create backup_run power_off": "backup_replace",
-    "create disk_create": "disk_attach",
+    "create disk_create": "disk_attach leave_disk_out",
 }.items() for name in names.split()}
 # problems.md: a link counts as flapping for 10 minutes
 BAD_LINKS = {"node.link_bad", "cluster.path_bad"}

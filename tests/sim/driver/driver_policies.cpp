@@ -167,6 +167,7 @@ void driver::work_on_policies() {
     auto& end = *work.end.mutable_run_end();
     end.set_id(given->id());
     end.set_node(given->node());
+    end.set_is_local(given->policy() == "near");
     end.set_error(chance.chance(common_.policies) ? static_cast<std::uint32_t>(errc::internal) : 0);
   }
   // The run fails if the lease has expired, or if the VM is now on another node and cannot be

@@ -136,6 +136,7 @@ class backup_fetch final : public procedure {
     auto& list = *wanted.mutable_list() = choice;
     list.set_tenant(fetch_.tenant());
     list.set_vm(fetch_.vm());
+    list.set_is_for_test(fetch_.has_test());
     auto first = listing_.start(std::move(wanted));
     first.note.clear();  // start_job() warns about the secrets
     return first;

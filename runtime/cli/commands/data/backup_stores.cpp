@@ -5,7 +5,9 @@
 //   run:                    send PolicyRun ─► poll `vm show` until each policy has finished its run
 #include <algorithm>
 #include <array>
+#include <map>
 #include <memory>
+#include <ranges>
 #include <utility>
 
 #include "messages/domain/disk_as_vm.hpp"
@@ -310,15 +312,29 @@ const char* consistency_of(const pb::StoredBackup& b) {
 
 std::string backup_state_of(const pb::StoredBackup& b) {
   if (!b.good()) return "unchecked";
-  const std::string doubt = b.damaged() ? "damaged" : is_suspect(b) ? "suspect" : "";
+  const std::string doubt = b.damaged()     ? "damaged"
+                            : is_suspect(b) ? "suspect"
+                            : b.is_local()  ? "local"
+                                            : "";
   if (doubt.empty()) return b.is_protected() ? "protected" : "good";
   return doubt + (b.is_protected() ? ",protected" : "");
+}
+
+void add_omitted_disks(const pb::StoreReport& report, std::vector<std::string>& notes) {
+  std::map<std::string, name_list> times_by_disk;
+  for (const auto& one : report.backups() | std::views::reverse)
+    for (const auto& disk : one.omitted_disks())
+      times_by_disk[disk].add(format_utc(one.taken_ms()));
+  for (const auto& [disk, times] : times_by_disk)
+    notes.push_back("disk " + disk + " had --backup off, and is not in the backups of " +
+                    times.text());
 }
 
 /// Returns the node's notes, and explains the states that need attention.
 std::vector<std::string> notes_of(const pb::StoreReport& report, const invocation* inv) {
   std::vector<std::string> out(report.notes().begin(), report.notes().end());
   if (inv != nullptr && inv->spec->verb == "delete") return out;
+  add_omitted_disks(report, out);
   const auto is_only_suspect = [](const auto& b) {
     return b.good() && !b.damaged() && is_suspect(b);
   };
@@ -333,6 +349,10 @@ std::vector<std::string> notes_of(const pb::StoreReport& report, const invocatio
         "a check, a test or a restore has found damage in the repository of the damaged backups, "
         "so they may "
         "not be restorable");
+  if (std::ranges::any_of(report.backups(), &pb::StoredBackup::is_local))
+    out.emplace_back(
+        "local backups are on the same file system as the disks, so one failure would destroy "
+        "both");
   return out;
 }
 
@@ -384,20 +404,23 @@ json store_json(const pb::BackupStore& s) {
 }
 
 json stored_backup_json(const pb::StoredBackup& b) {
-  return with_provenance({{"taken_ms", b.taken_ms()},
-                          {"good", b.good() && !b.damaged()},
-                          {"bytes", b.bytes()},
-                          {"frozen", b.frozen()},
-                          {"policy", b.policy()},
-                          {"id", b.id()},
-                          {"store", store_json(b.store())},
-                          {"consistency", consistency_of(b)},
-                          {"protected", b.is_protected()},
-                          {"incremental", b.has_layers()},
-                          {"damaged", b.damaged()},
-                          {"copy_node", b.copy().node()},
-                          {"copy_arrived_ms", b.copy().arrived_ms()}},
-                         b);
+  return with_provenance(
+      {{"taken_ms", b.taken_ms()},
+       {"good", b.good() && !b.damaged()},
+       {"bytes", b.bytes()},
+       {"frozen", b.frozen()},
+       {"policy", b.policy()},
+       {"id", b.id()},
+       {"store", store_json(b.store())},
+       {"consistency", consistency_of(b)},
+       {"protected", b.is_protected()},
+       {"incremental", b.has_layers()},
+       {"damaged", b.damaged()},
+       {"local", b.is_local()},
+       {"omitted_disks", std::vector(b.omitted_disks().begin(), b.omitted_disks().end())},
+       {"copy_node", b.copy().node()},
+       {"copy_arrived_ms", b.copy().arrived_ms()}},
+      b);
 }
 
 json store_report_json(const command_result& r, const invocation* inv) {
@@ -412,16 +435,20 @@ std::string runs_text(const command_result& r, const invocation& inv, std::size_
   std::string out;
   for (const auto& c : r.answer->vm().policies()) {
     if (!is_selected_backup_policy(c, &inv)) continue;
-    out += "backup of " + format_utc(c.good_ms()) + " is good: " + format_size(c.bytes()) + ", " +
-           format_size(c.added_bytes()) + " of it new, stored in " +
+    out += "backup of " + format_utc(c.good_ms()) + (c.is_local() ? " is local: " : " is good: ") +
+           format_size(c.bytes()) + ", " + format_size(c.added_bytes()) + " of it new, stored in " +
            printable(c.url() + "/" + c.store()) + "\n";
     if (!c.why_full().empty())
       out += "all data was read, because " + printable(c.why_full()) + "\n";
     else if (c.read_bytes() != 0)
       out += format_size(c.read_bytes()) + " had changed and was read\n";
+    if (c.is_local())
+      out += "the target is on the same file system as the disks: see `problem list`\n";
     if (c.has_expired()) out += expired_text(c) + "\n";
     if (!c.warning().empty()) out += printable(c.warning()) + "\n";
   }
+  for (const auto& disk : r.answer->vm().disks())
+    if (disk.skips_backup()) out += "disk " + disk.name() + " is left out: it has --backup off\n";
   return out;
 }
 
@@ -437,6 +464,7 @@ json runs_json(const command_result& r, const invocation* inv) {
                       {"why_full", c.why_full()},
                       {"target", c.url()},
                       {"path", c.store()},
+                      {"local", c.is_local()},
                       {"deleted", c.expired().count()},
                       {"warning", c.warning()}});
   return {{"runs", std::move(runs)}};

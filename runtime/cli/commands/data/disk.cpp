@@ -2,6 +2,7 @@
 // disks, and leftover files on nodes.
 #include <algorithm>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
@@ -35,11 +36,21 @@ constexpr flag_spec disk_protection{
         "refuse commands that would delete or replace the disk's data; only an admin can undo it",
     .kind = completes::choice,
     .choices = "on|off"};
+constexpr flag_spec disk_backup{
+    .name = "--backup",
+    .value = "on|off",
+    .help = "whether policies back up the disk; only an admin can turn that off",
+    .kind = completes::choice,
+    .choices = "on|off",
+    .level = safe_backups_level};
 constexpr flag_spec new_disk_size{
     .name = "--size", .value = "SIZE", .help = "new size, such as 50G, or +10G to add that much"};
-constexpr std::array set_disk_flags{new_disk_size, disk_protection,
+constexpr std::array set_disk_flags{new_disk_size,
+                                    disk_protection,
+                                    disk_backup,
                                     without_default(device_flag::iops),
-                                    without_default(device_flag::bandwidth), tenant};
+                                    without_default(device_flag::bandwidth),
+                                    tenant};
 constexpr flag_spec pool_flag(std::string_view help, std::string_view by_default = {}) {
   return {.name = "--pool",
           .value = "POOL",
@@ -128,7 +139,7 @@ result sized_disk_request(const invocation& i, const request_context& c) {
 
 result disk_set(const invocation& i, const request_context& c) {
   const bool has_limits = i.has("--iops") || i.has("--bandwidth");
-  if (!has_limits && !i.has(disk_protection.name))
+  if (!has_limits && !i.has(disk_protection.name) && !i.has(disk_backup.name))
     return sized_disk_request<&pb::Command::mutable_disk_set>(i, c);
   const auto bytes = size_flag(i, "--size");
   if (!bytes) return tl::unexpected(bytes.error());
@@ -137,6 +148,7 @@ result disk_set(const invocation& i, const request_context& c) {
   set.set_bytes(*bytes);
   if (const auto protection = i.value(disk_protection.name))
     set.set_is_protected(protection == "on");
+  if (const auto backup = i.value(disk_backup.name)) set.set_skips_backup(backup == "off");
   const auto ok = fill_disk_name(i, set).and_then(
       [&] { return has_limits ? fill_limits(i, *set.mutable_io()) : checked{}; });
   if (!ok) return tl::unexpected(ok.error());
@@ -340,6 +352,7 @@ json disk_row_json(const disk_row& row) {
                     {"leaving", row.leaving},
                     {"live_move", row.live_move ? live_move_json(*row.live_move) : json{}},
                     {"protected", row.is_protected},
+                    {"backup", !row.skips_backup},
                     {"guest_bytes", row.guest_bytes == 0 ? json{} : json(row.guest_bytes)}},
                    row.meta);
 }
@@ -430,7 +443,8 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
         row.name.empty() ? unnamed : shown_name(row.tenant, row.name),
         dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
         dash_if(row.bytes == 0, format_size(row.bytes)), dash_if(nodes.empty(), nodes),
-        disk_state_text(row, inv) + (row.is_protected ? ", protected" : "")};
+        disk_state_text(row, inv) + (row.is_protected ? ", protected" : "") +
+            (row.skips_backup ? ", backup off" : "")};
     if (with_pools) cells.insert(cells.begin() + 3, dash_if(row.pool.empty(), row.pool));
     if (with_ids) cells.insert(cells.begin(), row.id);
     table.add(std::move(cells));
@@ -484,7 +498,7 @@ const resource& disk_resource() {
                         "disk detach data", contract::log_entry("Disk"), action::request,
                         disk_detach},
            command_spec{"disk", "set", disk_arg, set_disk_flags,
-                        "enlarge a disk, or set its I/O limits or its protection",
+                        "enlarge a disk, or set its I/O limits, its protection or its backups",
                         "disk set data --size 100G", contract::log_entry("Disk"), action::request,
                         disk_set_request, make_relative_growth},
            command_spec{"disk", "move", disk_arg, move_disk_flags,

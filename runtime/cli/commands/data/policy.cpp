@@ -10,6 +10,7 @@
 #include <set>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/standby.hpp"
 #include "runtime/base/text/backup_target.hpp"
 #include "runtime/base/text/calendar.hpp"
@@ -55,7 +56,8 @@ constexpr std::array shared_flags{
               .help = "select this VM",
               .kind = completes::vm,
               .repeated = true},
-    flag_spec{.name = "--all", .help = "select all VMs of the tenant"},
+    flag_spec{.name = "--all",
+              .help = "select all VMs of the tenant; backups also include its detached disks"},
     flag_spec{.name = "--at",
               .value = "HH:MM",
               .help = "time of day at which the policy runs",
@@ -77,8 +79,9 @@ constexpr std::array shared_flags{
         .name = "--keep",
         .value = "RULES",
         .help = "retention rules: 7d,4w,6m,2y keeps one backup or snapshot for each of the last 7 "
-                "days, 4 weeks, 6 months and 2 years; a plain number N keeps the newest N",
-        .by_default = "7d,4w,6m; for snapshots 7d; with --every also 24; for copies 8,7d"},
+                "days, 4 weeks, 6 months and 2 years; a plain number N keeps the newest N, and is "
+                "24 if you omit it with --every",
+        .by_default = "7d,4w,6m; for snapshots 7d; for copies 8,7d"},
     flag_spec{.name = "--to",
               .value = "URL",
               .help = "backup target: s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /DIRECTORY "
@@ -107,7 +110,16 @@ constexpr std::array shared_flags{
               .value = "TEXT",
               .help = "console text that shows that the tested VM has booted",
               .by_default = "login:"},
-    on_or_off("--unattached-disks", "also back up all detached disks of the tenant", "off"),
+    on_or_off("--unattached-disks", "also back up all detached disks of the tenant",
+              "on with --all"),
+    flag_spec{.name = "--local-target",
+              .value = "on|off",
+              .help = "accept a target on the same file system as the disks",
+              .kind = completes::choice,
+              .choices = "on|off",
+              .by_default = "off",
+              .group = "With a directory as the target",
+              .level = safe_backups_level},
     on_or_off("--cluster-state", "also back up the cluster state",
               "on if --tenant is default or '*'"),
     flag_spec{.name = "--from",
@@ -256,6 +268,7 @@ checked init_policy(const invocation& i, P& policy) {
   // The cluster state describes the VMs of all tenants, and the target may belong to a single
   // tenant.
   policy.set_with_state(policy.tenant() == default_tenant || policy.tenant() == "*");
+  policy.set_unattached_disks(i.has("--all"));
   policy.mutable_keep()->set_weeks(4);
   policy.mutable_keep()->set_months(6);
   return {};
@@ -270,11 +283,6 @@ tl::expected<pb::Command, error> policy_command_of(const invocation& i) {
   if (ok && is_new) ok = init_policy(i, policy);
   if (ok) ok = read_policy_flags(i, change);
   if (!ok) return tl::unexpected(ok.error());
-  constexpr std::uint32_t recent_runs_kept =
-      24;  // the rules for days keep only one run of each day
-  if (is_new && policy.every_minutes() != 0 && policy.has_keep() && !i.has("--keep") &&
-      !is_following(policy))
-    policy.mutable_keep()->set_last(recent_runs_kept);
   policy.set_name(i.args[0]);
   if (!is_new) command.set_tenant(i.value("--tenant").value_or(""));
   if (i.has("--pause") && i.has("--resume"))
@@ -456,6 +464,7 @@ class target_check final : public procedure {
     if (!got.ok()) return finish_with(std::move(got));
     const bool is_created = got.answer->store_report().created();
     change().set_emptied(is_created && is_known_);
+    change().set_is_local(got.answer->store_report().is_local());
     auto next = send_command(now);
     if (inv_.has("--init") && !is_created)
       next.note = "--init had no effect: the target is not empty";

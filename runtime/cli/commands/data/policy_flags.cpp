@@ -255,6 +255,8 @@ build::checked read_policy_flags(const invocation& i, pb::PolicySet& to) {
   read("--time-limit", P::kLimitSecondsFieldNumber, read_limit);
   read("--test", P::kTestsFieldNumber, read_switch<&P::set_tests>);
   read("--unattached-disks", P::kUnattachedDisksFieldNumber, read_switch<&P::set_unattached_disks>);
+  read("--local-target", P::kAcceptsLocalTargetFieldNumber,
+       read_switch<&P::set_accepts_local_target>);
   read("--cluster-state", P::kWithStateFieldNumber, read_switch<&P::set_with_state>);
   read("--expect", P::kExpectFieldNumber, [](const std::string& text, P& into) {
     into.set_expect(text);

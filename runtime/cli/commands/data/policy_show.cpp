@@ -11,6 +11,7 @@
 #include "messages/domain/check_share.hpp"
 #include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/freeze_limit.hpp"
+#include "messages/domain/retention.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "messages/domain/standby.hpp"
 #include "runtime/base/text/calendar.hpp"
@@ -39,7 +40,7 @@ std::string policy_action_name(P::Action a) {
   return name_at<5>({"backup", "snapshot", "start", "stop", "follow"}, a);
 }
 std::string vm_status_name(const pb::Cover& c) {
-  return name_at<4>({"never", "good", "failing", "late"}, c.standing());
+  return name_at<5>({"never", "good", "failing", "late", "local"}, c.standing());
 }
 bool has_retention(P::Action a) { return a != P::START && a != P::STOP; }
 
@@ -105,6 +106,7 @@ std::string selection_text(const P& p) {
   for (const auto& vm : p.vms()) append(out, ", ", vm);
   for (const auto& label : selector_texts(p)) append(out, " ", printable(label));
   if (out.empty()) out = "all VMs";
+  if (p.unattached_disks()) out += " and the detached disks";
   if (is_following(p))
     return out + " of " +
            (p.followed_cluster() == 0 ? "this cluster" : "cluster " + followed_cluster_text(p));
@@ -133,6 +135,7 @@ std::string counts_text(const P& p) {
     if (n != 0) append(out, ", ", std::to_string(n) + what);
   };
   add(p.counts().good(), " good");
+  add(p.counts().local(), " local");
   add(p.counts().never(), " never");
   add(p.counts().failing(), " failing");
   add(p.counts().late(), " late");
@@ -184,7 +187,8 @@ std::string vm_status_text(const pb::Cover& c, const node_names& names) {
   std::string out;
   if (c.standing() == pb::Cover::LATE) out = "LATE since " + format_utc(c.late_ms());
   if (c.standing() == pb::Cover::FAILING) out = "FAILING";
-  append(out, "; ", c.good_ms() == 0 ? "none yet" : "last good " + format_utc(c.good_ms()));
+  const auto last = (c.is_local() ? "last local " : "last good ") + format_utc(c.good_ms());
+  append(out, "; ", c.good_ms() == 0 ? "none yet" : last);
   append(out, "; ", vm_status_note(c, names));
   return out;
 }
@@ -211,7 +215,7 @@ std::string unmatched_warning(const P& p) {
   // The node does not search a large cluster, but the counts are complete after the sweep.
   if (!has_retention(p.action()) || p.has_sweep() || is_following(p)) return {};
   const auto& n = p.counts();
-  const auto matched = n.never() + n.good() + n.failing() + n.late();
+  const auto matched = n.never() + n.good() + n.local() + n.failing() + n.late();
   const auto named = std::set<std::string>(p.vms().begin(), p.vms().end()).size();
   if (matched == 0) return none + "\n";
   if (matched >= named) return {};
@@ -248,9 +252,17 @@ std::string idle_rules_warning(const P& p) {
   return out;
 }
 
+std::string local_target_warning(const P& p) {
+  if (p.accepts_local_target() ||
+      (!p.is_target_local() && p.counts().local() == 0 && !p.state().is_local()))
+    return {};
+  return p.name() + " backs up to the file system of the disks: is a mount missing? `policy set " +
+         p.name() + " --local-target on` accepts that\n";
+}
+
 /// Returns one line for each setting that has no effect.
 std::string idle_settings_warning(const P& p) {
-  std::string out = unmatched_warning(p) + idle_rules_warning(p);
+  std::string out = unmatched_warning(p) + idle_rules_warning(p) + local_target_warning(p);
   if (p.every_minutes() != 0 && p.keep().last() == 0)
     out += p.name() + " keeps only the last run of each day: add a number to --keep, such as 24," +
            keep_text(p.keep()) + "\n";
@@ -276,7 +288,7 @@ std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
                has_retention(p.action()) ? counts_text(p) : selection_text(p)});
     below += warnings_of(p);
     if (p.lacks_secrets()) continue;
-    if (p.state().standing() >= pb::Cover::FAILING)
+    if (p.state().late_ms() != 0 || p.state().has_failure())
       below += name + ", " + subject_of(p.state()) + ": " + vm_status_text(p.state(), names) + "\n";
     for (const auto& c : p.covers())
       below += name + ", " + subject_of(c) + ": " + vm_status_text(c, names) + "\n";
@@ -365,7 +377,7 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
                   : p.expect().empty() ? tested
                                        : tested + ", expecting " + printable(p.expect()));
     if (p.has_check_parts()) f.add("check share", check_share_text(p));
-    if (p.unattached_disks()) f.add("detached disks", "on");
+    if (p.accepts_local_target()) f.add("local target", "accepted");
     if (is_following(p))
       add_standby_fields(p, names, f);
     else
@@ -502,6 +514,7 @@ json policy_json(const P& p) {
        {"next_ms", p.next_ms()},
        {"counts",
         {{"good", n.good()},
+         {"local", n.local()},
          {"never", n.never()},
          {"failing", n.failing()},
          {"late", n.late()},
@@ -512,6 +525,7 @@ json policy_json(const P& p) {
         p.has_state() && !is_following(p) ? vm_status_json(p.state()) : json(nullptr)},
        {"covers", vm_statuses_json(p.covers())},
        {"unattached_disks", p.unattached_disks()},
+       {"local_target", p.accepts_local_target()},
        {"standby", is_following(p) ? following_json(p) : json(nullptr)}},
       p.meta());
 }
@@ -550,7 +564,7 @@ settings settings_of(const pb::Policy& p) {
                {"at", {time_of_day(p)}},
                {"on", {days_text(p)}},
                {"zone", {p.zone()}},
-               {"keep", {keep_text(p.keep())}},
+               {"keep", {keep_text(keep_rules_of(p))}},
                {is_following(p) ? "from" : "to", {p.url()}},
                {"expect", {p.expect()}}};
   std::ranges::sort(out["label"]);
@@ -576,6 +590,7 @@ settings settings_of(const pb::Policy& p) {
   if (p.action() == P::BACKUP) {
     out["cluster_state"] = {p.with_state() ? "on" : "off"};
     out["unattached_disks"] = {p.unattached_disks() ? "on" : "off"};
+    out["local_target"] = {p.accepts_local_target() ? "on" : "off"};
   }
   out = without_defaults(pb::ObjectRef::POLICY, std::move(out));
   if (is_following(p) && p.every_minutes() == 0) out["every"] = {"day"};  // not its default
@@ -616,6 +631,10 @@ void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f) {
     f.add(policy_action_name(c.action()), "policy " + c.policy() + ": " + vm_status_text(c, names));
     f.add("backup test", test_text(c));
   }
+  name_list omitted;
+  for (const auto& disk : vm.disks())
+    if (disk.skips_backup()) omitted.add(disk.name());
+  f.add("backup off", omitted.text());
 }
 
 json policies_json(const pb::Vm& vm) { return vm_statuses_json(vm.policies()); }

@@ -452,7 +452,9 @@ class site_restore final : public procedure {
       all.emplace_back(std::move(*vm.result)).about = vm.shown();
     }
     if (!is_dry_run() && !std::ranges::all_of(all, &command_result::ok))
-      footer += "\nSome restores have failed: run the command again when the cause is gone.\n";
+      footer +=
+          "\nSome restores have failed: run the command again when the cause is gone, or restore "
+          "those VMs with --vm.\n";
     if (has_foreign)
       footer +=
           "\nThis cluster has another id, so its first backups are full, and go into new "

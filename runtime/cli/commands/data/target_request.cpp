@@ -122,6 +122,8 @@ std::optional<task::step> target_request::on_reply(const reply& r) {
   const task::step wait{.what = task::step::kind::wait,
                         .wait_ms = target_poll_ms,
                         .progress = "waiting for the backup target"};
+  if (got.failure.code == errc::overloaded && !node_ && ++refusals_ <= refusals_max)
+    return task::step{.what = wait.what, .wait_ms = 1000, .progress = wait.progress};
   if (is_transient_failure(got) && node_ && ++lost_replies_ <= target_lost_replies_max) return wait;
   if (!got.ok() || got.answer->store_report().ended()) {
     end_ = std::move(got);

@@ -37,6 +37,9 @@ inline constexpr flag_spec secrets_flag{
 
 class target_request {
  public:
+  /// How often, a second apart, a request is offered to a node that is busy with other requests.
+  static constexpr int refusals_max = 300;
+
   explicit target_request(std::uint32_t timeout_ms) : timeout_ms_(timeout_ms) {}
 
   [[nodiscard]] task::step start(pb::StoreErrand what);
@@ -52,6 +55,7 @@ class target_request {
   pb::Query query_;
   node_id node_;
   int lost_replies_ = 0;  // consecutive lost replies
+  int refusals_ = 0;      // by a node that had no free slot
   command_result end_;
 };
 

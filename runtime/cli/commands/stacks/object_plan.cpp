@@ -33,6 +33,7 @@ settings settings_created_by(const pb::Command& c) {
   disk.set_bytes(c.has_disk_set() ? c.disk_set().bytes() : c.disk_create().bytes());
   disk.set_pool(c.disk_create().pool());
   disk.set_is_protected(c.disk_create().is_protected());
+  disk.set_skips_backup(c.disk_set().skips_backup());
   *disk.mutable_io() = c.disk_set().io();
   return settings_of(disk);
 }
@@ -141,7 +142,7 @@ settings object_plan::creation_values() const {
       if (key.is_secret && values_in(out, key.name) == setting_values{""}) out.erase(key.name);
   }
   if (id.kind == pb::ObjectRef::DISK)
-    for (const char* key : {"vm", "iops", "bandwidth"}) out.erase(key);
+    for (const char* key : {"vm", "iops", "bandwidth", "backup"}) out.erase(key);
   if (id.kind == pb::ObjectRef::QUOTA) out.try_emplace("vms", setting_values{"none"});
   return out;
 }
@@ -173,7 +174,7 @@ tl::expected<settings, error> object_plan::canonical_values() const {
                          " is not the name of a VM of the disk's tenant");
   settings limits{{"iops", {"0"}}};
   for (const auto& [name, values] : all) {
-    if (name == "iops" || name == "bandwidth") limits[name] = values;
+    if (name == "iops" || name == "bandwidth" || name == "backup") limits[name] = values;
     if (name == "vm" || name == "replicas") (*out)[name] = values;
   }
   return created_by("disk set", limits).map([&](settings more) {

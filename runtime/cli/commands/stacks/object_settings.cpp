@@ -245,6 +245,7 @@ settings settings_of(const pb::Disk& disk) {
                           {{"size", {size_setting(disk.bytes())}},
                            {"pool", {shown_pool(disk.pool())}},
                            {"protection", {disk.is_protected() ? "on" : "off"}},
+                           {"backup", {disk.skips_backup() ? "off" : "on"}},
                            {"iops", {std::to_string(disk.io().iops())}},
                            {"bandwidth", {size_setting(disk.io().bandwidth())}}});
 }

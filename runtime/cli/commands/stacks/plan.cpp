@@ -121,10 +121,12 @@ build::checked plan_policy_change(object_plan& policy) {
   if (auto ok = check_fixed_keys(policy); !ok) return ok;
   auto values = policy.changed_values();
   if (policy.changes("label") || policy.changes("vm") || policy.changes("all"))
-    for (const char* key : {"label", "vm", "all"}) {
+    for (const char* key : {"label", "vm", "all", "unattached_disks"}) {
       values.erase(key);
       if (policy.wanted.contains(key)) values[key] = policy.wanted[key];
     }
+  if (policy.changes("to") && policy.wanted.contains("local_target"))
+    values["local_target"] = policy.wanted["local_target"];
   const auto* const url_key = policy.wanted.contains("from") ? "from" : "to";
   // The cluster never reveals a target's secrets, so they cannot be compared.
   if (const auto secrets = policy.declared->values.find("secrets");

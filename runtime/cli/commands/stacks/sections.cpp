@@ -59,14 +59,14 @@ constexpr auto section_rows = std::to_array<section_row>({
      "disks",
      "disk create",
      true,
-     "pool=default|iops=0|bandwidth=0|protection=off",
+     "pool=default|iops=0|bandwidth=0|protection=off|backup=on",
      "pool|replicas|protection",
      {},
      "replicas"},
     {object_ref::SERVICE, "services", "service create", true, {}, "ip", {}, "network|ip"},
     {object_ref::POLICY, "policies", "policy create", false,
      "tenant=default|every=day|on=daily|limit_upload=none|time_limit=12h|freeze_timeout=1m|"
-     "unattached_disks=off|check_share=1/"
+     "local_target=off|check_share=1/"
      "30|cluster=this|pool=none|map_pool=none|map_network=none|late_after=26h",
      "zone", "secrets", "tenant|do|cluster"},
 });

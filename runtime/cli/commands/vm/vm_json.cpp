@@ -107,6 +107,7 @@ json vm_disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
                    {"copies", std::move(replicas)},
                    {"leaving", d.leaving()},
                    {"live_move", d.has_live_move() ? live_move_json(d.live_move()) : json{}},
+                   {"backup", !d.skips_backup()},
                    {"guest_bytes", d.guest_bytes() == 0 ? json{} : json(d.guest_bytes())}});
   }
   return out;

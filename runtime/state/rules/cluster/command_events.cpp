@@ -224,7 +224,7 @@ command_summary summary_from_fields(const cmd& c) {
   return out;
 }
 
-std::optional<command_summary> vm_or_disk_summary(const cmd& c) {
+std::optional<command_summary> vm_or_disk_summary(const cmd& c, std::uint32_t level) {
   switch (c.op_case()) {
     case cmd::kVmCreate:
       return tenant_object_summary("vm", c.vm_create().spec());
@@ -261,6 +261,8 @@ std::optional<command_summary> vm_or_disk_summary(const cmd& c) {
     case cmd::kDiskSet:
       if (c.disk_set().has_is_protected())
         return tenant_object_summary("disk", c.disk_set(), c.disk_set().is_protected() ? 2 : 3);
+      if (level >= safe_backups_level && c.disk_set().has_skips_backup())
+        return tenant_object_summary("disk", c.disk_set(), c.disk_set().skips_backup() ? 4 : 5);
       if (c.disk_set().has_io()) return tenant_object_summary("disk", c.disk_set(), 1);
       return with_number(tenant_object_summary("disk", c.disk_set()), c.disk_set().bytes());
     case cmd::kDiskMove:
@@ -283,7 +285,7 @@ std::optional<command_summary> vm_or_disk_summary(const cmd& c) {
 }
 
 command_summary any_command_summary(const machine::tables& t, const cmd& c) {
-  if (auto summary = vm_or_disk_summary(c)) return std::move(*summary);
+  if (auto summary = vm_or_disk_summary(c, t.level())) return std::move(*summary);
   if (auto summary = policy_summary(t, c)) return std::move(*summary);
   switch (c.op_case()) {
     case cmd::kNodeCordon:

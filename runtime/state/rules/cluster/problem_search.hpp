@@ -121,6 +121,7 @@ class problem_search {
   void check_acceptance(const pb::Vm& vm, const subject& about);
   void check_rival(const pb::Cover& row);
   void check_unprotected();
+  void report_local_target(const pb::Policy& policy);
   void check_policy(const pb::Policy& policy);
   void check_networks();
   void check_access();

@@ -141,6 +141,8 @@ void begin_job_task(const command_context& w, const pb::TaskBegin& request, pb::
   row.set_tenant(bounded(wanted.tenant(), task_name_max_bytes));
   row.set_name(bounded(wanted.name(), task_name_max_bytes));
   row.set_vm(bounded(wanted.vm(), task_name_max_bytes));
+  if (w.level() >= safe_backups_level)
+    row.set_backup_of(bounded(wanted.backup_of(), task_name_max_bytes));
   row.set_node(wanted.node());
   row.set_incarnation(wanted.incarnation());
   row.set_source(wanted.source());

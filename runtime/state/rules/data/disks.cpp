@@ -343,11 +343,15 @@ void disk_commands::set_limits(const pb::DiskSet& request, pb::NamedDisk disk, c
 }
 
 void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
-  if (level() < protection_level || !request.has_is_protected())
-    return set_size_and_limits(request, answer);
+  const bool sets_protection = level() >= protection_level && request.has_is_protected();
+  const bool sets_backup = level() >= safe_backups_level && request.has_skips_backup();
+  if (!sets_protection && !sets_backup) return set_size_and_limits(request, answer);
   const auto tenant = tenant_or_default(request.tenant());
   const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
   const int index = user ? index_of_disk(*user, request.name()) : 0;
+  if (user && user->disks(index).name().empty() && !sets_protection)
+    return refuse(answer, errc::invalid_argument, "a system disk is in every backup of its VM",
+                  "to leave the VM out, see `help policy set`");
   if (user && user->disks(index).name().empty())
     return refuse(answer, errc::invalid_argument, "a system disk has the protection of its VM",
                   "use `vm set " + request.name() + " --protection on`, or off");
@@ -355,7 +359,8 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   if (answer.error() != 0) return;
   answer.clear_disks();
   const auto change = [&](pb::Disk& disk) {
-    disk.set_is_protected(request.is_protected());
+    if (sets_protection) disk.set_is_protected(request.is_protected());
+    if (sets_backup) disk.set_skips_backup(request.skips_backup());
     record_change(*this, disk);
   };
   if (user) {
@@ -468,8 +473,11 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
 void authorize_disk_change(const machine::tables& t, const pb::Command& c, permission_check& j) {
   needs::tenant_operator(t, c, j);
   const auto& request = c.disk_set();
-  if (!request.has_is_protected() || request.is_protected()) return;
   const auto tenant = tenant_or_default(request.tenant());
+  // Backups protect against an operator's mistakes.
+  if (t.level() >= safe_backups_level && request.skips_backup())
+    j.require(pb::ROLE_ADMIN, tenant, "--backup off");
+  if (!request.has_is_protected() || request.is_protected()) return;
   const auto* detached = t.vms_and_nodes.detached_disks().find(disk_key(tenant, request.name()));
   const auto vm = t.vms_and_nodes.vm_with_disk(tenant, request.name());
   if ((detached != nullptr && detached->disk().is_protected()) ||

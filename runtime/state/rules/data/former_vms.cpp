@@ -82,13 +82,14 @@ bool adapt_to_new_hosts(const command_context& w, const pb::Image& backup, pb::V
 }
 
 /// Backups of earlier releases do not record these, so the saved state is the better guess.
-void add_unrecorded_settings(const pb::Vm& vm, const pb::Image& backup, pb::Restored& to) {
+void add_unrecorded_settings(const command_context& w, const pb::Vm& vm, const pb::Image& backup,
+                             pb::Restored& to) {
   if (to.has_uses_4k_blocks() || to.uuid() != vm.uuid()) return;
   to.set_uses_4k_blocks(vm.has_4k_blocks());
   for (int i = 0; i < std::min(to.disks_size(), backup.files_size()); ++i) {
     const auto had = std::ranges::find(vm.disks(), backup.files(i).disk(), &pb::Disk::name);
     if (had == vm.disks().end()) continue;
-    copy_disk_settings(*had, *to.mutable_disks(i));
+    copy_disk_settings(w, *had, *to.mutable_disks(i));
     if (!insists_on(to, pb::VmSpec::kPoolFieldNumber)) to.mutable_disks(i)->set_pool(had->pool());
   }
 }
@@ -155,7 +156,7 @@ bool redefine_vm(const command_context& w, const pb::BackupReturn& request, pb::
         rename_former_vm(w, *w.vms_and_nodes.vm(vm_id{vm.id()}), name, answer)))
     return false;
   const auto old = w.vms_and_nodes.vm(vm_id{vm.id()});
-  add_unrecorded_settings(*old, request.image(), *create.mutable_restored());
+  add_unrecorded_settings(w, *old, request.image(), *create.mutable_restored());
   if (!make_vm_of_backup(w, create, request.image(), vm_id{old->id()}, vm, answer)) return false;
   continue_record(*old, vm);
   return true;
@@ -220,7 +221,7 @@ void blank_disk(const command_context& w, pb::Disk& disk) {
   out.set_bytes(disk.bytes());
   out.set_pool(disk.pool());
   out.set_lineage(disk.lineage());
-  copy_disk_settings(disk, out);
+  copy_disk_settings(w, disk, out);
   if (disk.has_meta()) *out.mutable_meta() = disk.meta();
   disk = std::move(out);
 }

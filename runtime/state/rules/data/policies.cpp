@@ -49,7 +49,7 @@ constexpr std::array settable{P::kLabelsFieldNumber,        P::kVmsFieldNumber,
                               P::kFreezeSecondsFieldNumber, P::kUnattachedDisksFieldNumber,
                               P::kCheckPartsFieldNumber,    P::kPoolFieldNumber,
                               P::kPoolsFieldNumber,         P::kNetworksFieldNumber,
-                              P::kLateSecondsFieldNumber};
+                              P::kLateSecondsFieldNumber,   P::kAcceptsLocalTargetFieldNumber};
 
 policy_table& policy_rows(const command_context& w) { return std::get<policy_table>(w.tables.all); }
 target_table& target_rows(const command_context& w) { return std::get<target_table>(w.tables.all); }
@@ -170,6 +170,7 @@ std::string policy_action_error(const P& policy) {
       (!backs_up && (policy.upload_kib() != 0 || policy.with_state())))
     return "--to, --limit-upload, --test, --expect and --cluster-state are only for backups";
   if (!backs_up && policy.unattached_disks()) return "--unattached-disks is only for backups";
+  if (!backs_up && policy.accepts_local_target()) return "--local-target is only for backups";
   if (policy.has_check_parts() && (!has_target || policy.check_parts() > check_parts_max))
     return "--check-share is only for backups, and must be at least 1/" +
            std::to_string(check_parts_max);
@@ -250,6 +251,7 @@ void copy_policy_fields(const command_context& w, P& policy, P given, const Fiel
   }
   if (w.level() < backup_coverage_level) given.clear_unattached_disks();
   if (w.level() < check_share_level) given.clear_check_parts();
+  if (w.level() < safe_backups_level) given.clear_accepts_local_target();
   if (w.level() < standby_level) clear_standby_settings(given);
   std::vector<const google::protobuf::FieldDescriptor*> taken;
   for (const int field : settable)
@@ -259,6 +261,34 @@ void copy_policy_fields(const command_context& w, P& policy, P given, const Fiel
 }
 
 // ---------------------------------------------------------------- commands
+
+bool backs_up_all_vms(const P& policy) {
+  return policy.action() == P::BACKUP && policy.labels().empty() && policy.vms().empty();
+}
+
+/// Gives a policy the detached disks when it comes to select all VMs, and takes them back when it
+/// no longer does. An explicit --unattached-disks on stays.
+void adapt_to_selection(P& policy) {
+  if (policy.unattached_disks() && !policy.has_implied_disks()) return;
+  policy.set_unattached_disks(backs_up_all_vms(policy));
+  policy.set_has_implied_disks(backs_up_all_vms(policy));
+}
+
+/// Updates the settings that follow from others, unless the command names them. `old` is empty for
+/// a new policy.
+void derive_settings(const P& old, const pb::PolicySet& change, P& policy) {
+  const bool is_new = old.name().empty();
+  if (policy_change_sets(change, P::kUnattachedDisksFieldNumber)) {
+    policy.clear_has_implied_disks();
+  } else if (is_new || backs_up_all_vms(old) != backs_up_all_vms(policy)) {
+    if (is_new) policy.set_has_implied_disks(backs_up_all_vms(policy));
+    adapt_to_selection(policy);
+  }
+  if (policy.url() == old.url()) return;
+  policy.set_is_target_local(change.is_local());
+  if (!is_new && !policy_change_sets(change, P::kAcceptsLocalTargetFieldNumber))
+    policy.clear_accepts_local_target();
+}
 
 /// Enforces the policy limits, so that one tenant cannot use up the table. Returns false and sets
 /// the error in `answer` if a limit is reached.
@@ -314,6 +344,7 @@ void create_policy(const command_context& w, const pb::PolicySet& request, pb::A
   policy.set_created_ms(w.time_ms);
   policy.set_turn(w.applied.value());
   policy.set_url_index(w.applied.value());
+  if (w.level() >= safe_backups_level) derive_settings({}, request, policy);
   store_policy(w, std::move(policy), request, answer);
 }
 
@@ -335,6 +366,7 @@ void set_policy(const command_context& w, const pb::PolicySet& change, pb::Answe
   P policy = *old;
   copy_policy_fields(w, policy, change.policy(), change.fields());
   if (policy.url() != old->url()) policy.set_url_index(w.applied.value());
+  if (w.level() >= safe_backups_level) derive_settings(*old, change, policy);
   const bool schedule_changed = policy.minute() != old->minute() || policy.zone() != old->zone() ||
                                 policy.weekdays() != old->weekdays() ||
                                 policy.every_minutes() != old->every_minutes();
@@ -410,6 +442,9 @@ void run_for_vm(const command_context& w, const pb::PolicyRun& request, pb::Answ
   });
   if (vm->disks().empty())
     return refuse(answer, errc::invalid_state, label + " has no disk to back up");
+  if (is_disk && vm->disks(0).skips_backup())
+    return refuse(answer, errc::invalid_state, label + " is left out of backups",
+                  "`disk set " + request.vm() + " --backup on` includes it again");
   if (found.empty())
     return refuse(
         answer, errc::invalid_state,
@@ -494,6 +529,16 @@ tl::expected<const pb::Policy*, error> find_policy(const machine::tables& t, std
         make_error(errc::not_found, "there is no policy " + quote(name), "see `policy list`"));
   return one_of_namesakes(found, "policy " + quote(name),
                           [](const P& policy) { return std::string_view{policy.tenant()}; });
+}
+
+void add_detached_disks_to_policies(const command_context& w) {
+  policy_rows(w).frozen().items.for_each([&](const policy_table::item& i) {
+    if (!backs_up_all_vms(*i.message) || i.message->unattached_disks()) return;
+    P policy = *i.message;
+    adapt_to_selection(policy);
+    begin_sweep(policy);
+    policy_rows(w).put(std::move(policy));
+  });
 }
 
 const rule_set& policy_rules() {

@@ -62,6 +62,9 @@ void end_all_runs(const command_context& w);
 void record_test_result(const command_context& w, const pb::Task& task, const pb::BackupTest& test);
 /// Moves pb::Cover.kept into the snapshots, when the level rises to retention_records_level.
 void record_policies_in_snapshots(const command_context& w);
+/// Extends the backup policies for all VMs to detached disks, when the level rises to
+/// safe_backups_level.
+void add_detached_disks_to_policies(const command_context& w);
 /// Fills in pb::Vm.policies.
 void show_coverage(const machine::tables& t, const permissions& caller, pb::Vm& vm);
 /// Returns the unattached disk with that name as a VM (messages/domain/disk_as_vm.hpp), or null. A

@@ -7,6 +7,8 @@
 #include <vector>
 
 #include "messages/domain/labels.hpp"
+#include "messages/domain/levels.hpp"
+#include "messages/domain/retention.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/rules/data/policies.hpp"
@@ -124,6 +126,8 @@ bool are_opposed(const pb::Policy& a, const pb::Policy& b) {
 
 pb::Policy with_warnings(const machine::tables& t, pb::Policy policy) {
   if (is_following(policy)) return policy;
+  if (t.level() >= safe_backups_level && policy.has_keep())
+    *policy.mutable_keep() = keep_rules_of(policy);
   const auto selected = check_selection(t.vms_and_nodes, policy);
   std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
     const auto is_shared = [&](const vm_ptr& vm) { return policy_selects(*i.message, *vm); };
@@ -233,6 +237,7 @@ backup_counts count_backups(const machine::tables& t) {
       ++out.policies_with_problems;
     out.vms.set_never(out.vms.never() + n.never());
     out.vms.set_good(out.vms.good() + n.good());
+    out.vms.set_local(out.vms.local() + n.local());
     out.vms.set_failing(out.vms.failing() + n.failing());
     out.vms.set_late(out.vms.late() + n.late());
     out.vms.set_failed_tests(out.vms.failed_tests() + n.failed_tests());

@@ -1,5 +1,6 @@
 // Finds the problems of policies (problems.hpp): work that has failed, was skipped or cannot begin,
-// and VMs that no policy backs up. A policy that follows has standby_problems.cpp for its copies.
+// and VMs and disks that no policy backs up. A policy that follows has standby_problems.cpp for its
+// copies.
 #include <algorithm>
 #include <map>
 #include <memory>
@@ -43,11 +44,13 @@ bool is_old_enough_for_backups(const pb::Vm& vm, std::int64_t now_ms) {
 }  // namespace
 
 void problem_search::check_policies() {
+  std::set<std::string> with_local_backups;
   in_.covers.items.for_each([&](const auto& i) {
     const pb::Cover& row = *i.message;
     const auto* policy = row.has_followed() ? nullptr : in_.policies.find(policy_key_of(row));
     if (policy == nullptr) return;
     check_rival(row);
+    if (row.is_local()) with_local_backups.emplace(policy_key_of(row));
     if (row.vm_id() != 0) covered_[policy_key_of(row)].insert(row.vm());
     if (policy->paused()) return;
     is_power_policy(*policy) ? check_skipped_switch(row) : check_backup(*policy, row);
@@ -59,8 +62,25 @@ void problem_search::check_policies() {
       if (policy_selects(*i.message, *vm)) selected.insert(vm->spec().name());
     });
   });
-  in_.policies.items().for_each([&](const auto& i) { check_policy(*i.message); });
+  in_.policies.items().for_each([&](const auto& i) {
+    const pb::Policy& policy = *i.message;
+    check_policy(policy);
+    if (!policy.accepts_local_target() &&
+        (policy.is_target_local() || with_local_backups.contains(key_of_policy(policy))))
+      report_local_target(policy);
+  });
   check_unprotected();
+}
+
+void problem_search::report_local_target(const pb::Policy& policy) {
+  const subject about{std::string{tenant_of(policy)}, policy.name()};
+  add(alert_kinds::backup_local, "policy/" + key_of_policy(policy) + "/local", about,
+      {"the target " + policy.url() + " of policy " + about.text() +
+           " is on the same file system as the disks, so one failure would destroy both",
+       "if a mount is missing, mount it and run `policy set " + about.text() +
+           " --init`; otherwise choose another target with --to, or accept this one with `policy "
+           "set " +
+           about.text() + " --local-target on`"});
 }
 
 void problem_search::check_backup(const pb::Policy& policy, const pb::Cover& row) {
@@ -134,8 +154,8 @@ void problem_search::check_skipped_switch(const pb::Cover& row) {
        {"vm", starts ? "start" : "stop", about.text()}});
 }
 
-/// A tenant has one problem, which names its first few VMs. A paused policy counts for a day after
-/// its last backup of the VM.
+/// A tenant has one problem, which names its first few VMs and detached disks. A paused policy
+/// counts for a day after its last backup of the VM.
 void problem_search::check_unprotected() {
   std::vector<const pb::Policy*> policies;
   in_.policies.items().for_each([&](const auto& i) {
@@ -144,12 +164,13 @@ void problem_search::check_unprotected() {
   pb::Policy of_all;
   of_all.set_action(pb::Policy::BACKUP);
   of_all.set_tenant(std::string{everywhere});
+  of_all.set_unattached_disks(true);
   struct unprotected_vms {
     name_list names;
-    subject first;
+    std::string cure;  // for the first one
   };
   std::map<std::string, unprotected_vms> by_tenant;
-  in_.vms.for_each([&](const vm_ptr& vm) {
+  const auto check = [&](const vm_ptr& vm) {
     const auto selects = [&](const pb::Policy* policy) { return policy_selects(*policy, *vm); };
     const auto backs_up = [&](const pb::Policy* policy) {
       if (!policy->paused()) return selects(policy);
@@ -163,16 +184,26 @@ void problem_search::check_unprotected() {
       return;
     const subject about{vm->spec().tenant(), vm->spec().name()};
     auto& found = by_tenant[about.tenant];
-    if (found.names.empty()) found.first = about;
-    found.names.add(about.text());
+    const bool is_disk = stands_for_disk(vm->id());
+    if (found.names.empty())
+      found.cure =
+          is_disk ? "a disk needs no backups, run `disk set " + about.text() + " --backup off`"
+                  : "a VM needs no backups, run `vm set " + about.text() + " --label backup=none`";
+    found.names.add((is_disk ? "disk " : "") + about.text());
+  };
+  in_.vms.for_each(check);
+  in_.disks.items().for_each([&](const auto& i) {
+    if (!i.message->waits_for().empty()) return;
+    auto disk = disk_as_vm(*i.message);
+    disk.set_created_ms(i.message->since_ms());
+    check(std::make_shared<pb::Vm>(std::move(disk)));
   });
   for (const auto& [tenant, found] : by_tenant)
     add(alert_kinds::backup_missing, "unprotected/" + tenant, {tenant},
         {"no policy backs up " + found.names.text(),
          "extend or resume a backup policy, or run `policy create NAME --all" +
              (tenant == default_tenant ? "" : " --tenant " + tenant) +
-             " --to URL --secrets FILE`; if a VM needs no backups, run `vm set " +
-             found.first.text() + " --label backup=none`"});
+             " --to URL --secrets FILE`; if " + found.cure});
 }
 
 void problem_search::check_policy(const pb::Policy& policy) {

@@ -240,12 +240,23 @@ class run_ending : command_context {
     if (run_.id() > row_.due_index()) row_.clear_owed();
   }
 
+  /// From now on the rows tell where the target is, and not the policy's first contact.
+  void record_locality(bool is_local) {
+    auto& policies = std::get<policy_table>(tables.all);
+    pb::Policy policy = *policies.find(policy_key_of(run_));
+    row_.set_is_local(is_local && !policy.accepts_local_target());
+    if (!policy.is_target_local()) return;
+    policy.clear_is_target_local();
+    policies.put(std::move(policy));
+  }
+
   void record_backup(const pb::RunEnd& report) {
     succeed(report.taken_ms());
     row_.set_bytes(report.bytes());
     row_.set_added_bytes(report.added_bytes());
     row_.set_store(bounded(report.store(), run_text_max_bytes));
     row_.set_warning(bounded(report.warning(), run_text_max_bytes));
+    if (updates_row_ && level() >= safe_backups_level) record_locality(report.is_local());
     if (report.pruned()) row_.set_pruned_ms(time_ms);
     const auto took_ms = std::max<std::int64_t>(time_ms - run_.since_ms(), 0);
     auto why =
@@ -485,7 +496,7 @@ void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer
   run.set_attempt(next.is_owed ? row->attempts() + 1 : 1);
   run.set_since_ms(w.time_ms);
   run.set_url(policy.url());
-  *run.mutable_keep() = policy.keep();
+  *run.mutable_keep() = w.level() >= safe_backups_level ? keep_rules_of(policy) : policy.keep();
   run.set_upload_kib(policy.upload_kib());
   run.set_expect(policy.expect());
   run.set_freeze_seconds(policy.freeze_seconds());

@@ -173,6 +173,7 @@ class sweeper : command_context {
       return covers_.erase(cover_key(key_of_policy(policy_), vm != nullptr ? vm->id() : 0));
     auto row = coverage_row_for(*this, policy_, vm);
     forget_former_target(policy_, row);
+    if (policy_.accepts_local_target()) row.clear_is_local();
     const bool chooses_test = performs_actions_ && (!sweep_.is_repeat() || sweep_.asked() != 0);
     if (chooses_test || !policy_.tests()) row.clear_test_owed();
     if (performs_actions_ && (vm == nullptr || !has_no_disk_data(*vm, level()))) {
@@ -306,7 +307,9 @@ void update_rows_of_disks(const command_context& w, const std::vector<std::strin
     covers.frozen().items.for_each_from(std::string_view{first}, [&](const auto& i) {
       const pb::Cover& row = *i.message;
       if (policy_key_of(row) != key_of_policy(policy)) return false;
-      if (keys.contains(disk_key(row.tenant(), row.vm())) && !subject_of(w.vms_and_nodes, row))
+      if (!keys.contains(disk_key(row.tenant(), row.vm()))) return true;
+      if (const auto disk = subject_of(w.vms_and_nodes, row);
+          !disk || disk->disks(0).skips_backup())
         covers.erase(row.key());
       return true;
     });
@@ -328,7 +331,8 @@ bool policy_selects(const pb::Policy& policy, const pb::Vm& vm) {
   if (!is_power_policy(policy) && (vm.disks().empty() || spec.backend() == pb::BACKEND_PROCESS))
     return false;
   if (policy.tenant() != everywhere && policy.tenant() != spec.tenant()) return false;
-  if (stands_for_disk(vm.id())) return policy.unattached_disks();  // disks have no labels
+  if (stands_for_disk(vm.id()))  // disks have no labels
+    return policy.unattached_disks() && !vm.disks(0).skips_backup();
   return (policy.vms().empty() || std::ranges::count(policy.vms(), spec.name()) != 0) &&
          std::ranges::all_of(policy.labels(), [&](const auto& l) { return has_label(vm, l); });
 }

@@ -273,7 +273,7 @@ bool file_adoption::restore_disk() {
     create.clear_pool();
   if (!nested_succeeded(apply_nested_command(*this, c), answer_)) return false;
   auto disk = *vms_and_nodes.detached_disks().find(disk_key(wanted_.tenant(), wanted_.name()));
-  copy_disk_settings(settings, *disk.mutable_disk());
+  copy_disk_settings(*this, settings, *disk.mutable_disk());
   disk.mutable_disk()->mutable_meta()->set_stack(former.disk().meta().stack());
   if (!keeps_settings) restore_stack(*this, settings.meta().stack(), *disk.mutable_disk());
   vm_ = as_vm(disk);

@@ -163,6 +163,7 @@ void return_to_former_disk(pb::Disk& disk) {
   former.set_name(disk.name());
   former.set_bytes(disk.bytes());
   former.set_is_protected(disk.is_protected());
+  former.set_skips_backup(disk.skips_backup());
   if (disk.has_io()) *former.mutable_io() = disk.io();
   if (disk.has_meta()) *former.mutable_meta() = disk.meta();
   disk = std::move(former);

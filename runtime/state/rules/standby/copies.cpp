@@ -7,6 +7,7 @@
 #include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/describe/backup_choice.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/standby/standby.hpp"
@@ -90,11 +91,11 @@ void add_stores(const copy_list& all, const copy_listing& wanted, std::uint64_t 
 tl::expected<void, error> add_newest(const machine::tables& t, copy_list all,
                                      const copy_listing& wanted, std::uint64_t cluster,
                                      pb::StoreReport& to) {
-  auto taken = wanted.taken();
-  std::ranges::replace(taken, 'T', ' ');
-  std::erase_if(all, [&](const pb::StandbyCopy* copy) {
-    return !has_arrived(*copy, wanted) || !format_utc(copy->backup().taken_ms()).starts_with(taken);
-  });
+  const auto& taken = wanted.taken();
+  std::erase_if(all, [&](const pb::StandbyCopy* copy) { return !has_arrived(*copy, wanted); });
+  std::vector<pb::StoredBackup> choices;
+  for (const auto* copy : all) choices.push_back(copy->backup());
+  std::erase_if(all, [&](const auto* copy) { return !describe::was_taken(copy->backup(), taken); });
   if (all.empty())
     return tl::unexpected(make_error(errc::not_found, "there is no copy from that time",
                                      "see `backup list VM --cluster " + wanted.cluster() + "`"));
@@ -109,6 +110,9 @@ tl::expected<void, error> add_newest(const machine::tables& t, copy_list all,
         "the copy is on node " + std::to_string(all.back()->backup().copy().node()) +
             ", which is down",
         "bring that node back, or restore from the target with --from URL --secrets FILE"));
+  if (auto ok = describe::check_choice((*usable)->backup(), choices, taken);
+      !ok && !wanted.is_for_test())
+    return ok;
   const auto& chosen = *to.add_backups() = selected_backup(t, **usable, cluster);
   to.set_manifest((*usable)->manifest());
   if (wanted.before_ms() == 0 && taken.empty())

@@ -307,7 +307,7 @@ void apply_disk_settings(const command_context& w, const restored_disks& disks,
     auto& disk = *vm.mutable_disks(i);
     disk.set_pool(disks[i].pool());
     if (is_firmware(disk)) continue;
-    copy_disk_settings(disks[i], disk);
+    copy_disk_settings(w, disks[i], disk);
     if (!keeps_protection || i == 0) disk.clear_is_protected();
     if (i != 0) record_change(w, disk);
   }
@@ -340,8 +340,9 @@ bool hold_restored_vm(const command_context& w, const pb::Restored& previous, pb
   return true;
 }
 
-void copy_disk_settings(const pb::Disk& from, pb::Disk& to) {
+void copy_disk_settings(const command_context& w, const pb::Disk& from, pb::Disk& to) {
   to.set_is_protected(from.is_protected());
+  to.set_skips_backup(w.level() >= safe_backups_level && from.skips_backup());
   to.clear_io();
   if (from.has_io() && check_limits(from.io())) *to.mutable_io() = from.io();
 }

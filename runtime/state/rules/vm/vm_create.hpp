@@ -38,7 +38,7 @@ void unplaceable(const std::string& name, pb::Decision verdict, std::uint32_t le
 /// or this one lacks a deny rule that it had. The VM and the answer then say so.
 [[nodiscard]] bool hold_restored_vm(const command_context& w, const pb::Restored& previous,
                                     pb::Vm& vm, pb::Answer& answer);
-/// Copies the protection, and the limits if they are valid.
-void copy_disk_settings(const pb::Disk& from, pb::Disk& to);
+/// Copies the protection, the backup setting, and the limits if they are valid.
+void copy_disk_settings(const command_context& w, const pb::Disk& from, pb::Disk& to);
 
 }  // namespace blixard::state

@@ -10,6 +10,7 @@
 #include <string>
 #include <thread>
 
+#include "runtime/backups/targets/first_contact.hpp"
 #include "runtime/backups/targets/run.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
@@ -46,6 +47,7 @@ class runs : public testing::Test {
       return write_file(path, "state", false);
     };
     here.data_dir = directory.path();
+    here.look_up = [](const auto&...) { return pb::Answer{}; };
     restic("");
   }
   ~runs() override { ::setenv("PATH", path_.c_str(), 1); }  // NOLINT(concurrency-mt-unsafe)

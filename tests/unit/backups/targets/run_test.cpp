@@ -185,7 +185,8 @@ TEST_F(runs, a_server_is_probed_before_anything_with_a_long_timeout) {
                    "RESTIC_PASSWORD=hush\nAWS_ACCESS_KEY_ID=key\nAWS_SECRET_ACCESS_KEY=secret")
           .value();
   restic(R"(*" cat config"*) fail "http: server gave HTTP response to HTTPS client" ;;)");
-  EXPECT_EQ(contact(server, true, {}).error().hint, "begin the URL with s3+http://");
+  EXPECT_EQ(contact(server, {.may_create = true}, {}).error().hint,
+            "begin the URL with s3+http://");
   EXPECT_EQ(list_stores(server, {}).error().cause, problem::wrong_protocol);
 }
 

@@ -205,6 +205,25 @@ TEST_F(skipped_work, a_paused_policy_protects_a_vm_for_a_day_after_its_last_back
   EXPECT_THAT(problems("backup.missing"), ElementsAre("no policy backs up db"));
 }
 
+TEST_F(skipped_work, a_disk_without_backups_is_a_problem_once_it_has_been_detached_for_a_day) {
+  replicated_vm("db");
+  nightly();
+  must("vm_action { name: 'db' action: VM_STOP }");
+  f.observe("db", pb::PHASE_STOPPED);
+  must("disk_create { name: 'blank' bytes: 512 }");
+  must("disk_detach { name: 'db' }");
+  f.clock_ms = query("disk_show { name: 'db' }").disks().items(0).since_ms() + day - 1;
+  EXPECT_THAT(problems("backup.missing"), IsEmpty());
+  ++f.clock_ms;
+  EXPECT_THAT(problems("backup.missing"), ElementsAre("no policy backs up disk db"));
+  EXPECT_THAT(alerts(input(), "backup.missing").at(0).fix(), HasSubstr("disk set db --backup off"));
+  must("disk_set { name: 'db' skips_backup: true }");
+  EXPECT_THAT(problems("backup.missing"), IsEmpty());
+  must("disk_set { name: 'db' skips_backup: false }");
+  must("policy_set { policy { name: 'nightly' } fields: [4, 5] }");
+  EXPECT_THAT(problems("backup.missing"), IsEmpty());
+}
+
 TEST_F(skipped_work, a_verification_is_a_problem_once_it_is_a_week_overdue) {
   replicated_vm("db");
   vm("single", 1);

@@ -36,7 +36,7 @@ std::string policy_output(const std::string& line, const std::string& answer) {
 TEST(policy, a_backup_has_defaults_and_includes_cluster_state_unless_limited_to_another_tenant) {
   EXPECT_EQ(sent("policy create n --all --zone UTC --to /t/"),
             R"(name: "n" tenant: "default" minute: 120 zone: "UTC" keep { days: 7 weeks: 4 )"
-            R"(months: 6 } url: "/t" tests: true with_state: true)");
+            R"(months: 6 } url: "/t" tests: true with_state: true unattached_disks: true)");
   EXPECT_EQ(
       sent("policy create n --label '!a' --zone UTC --to /t --tenant shop --test off --keep 3"),
       R"(name: "n" tenant: "shop" labels { key: "a" exists: true negate: true } minute: 120 )"
@@ -103,10 +103,13 @@ TEST(policy, rejects_ambiguous_input) {
     EXPECT_THAT(sent("policy " + line), HasSubstr(why)) << line;
 }
 
-TEST(policy, an_interval_keeps_the_recent_runs_unless_rules_are_given) {
-  const std::string create = "policy create n --all --zone UTC --to /t --every 1h";
-  EXPECT_THAT(sent(create), HasSubstr("keep { last: 24 days: 7"));
-  EXPECT_THAT(sent(create + " --keep 2d"), HasSubstr("keep { days: 2 }"));
+TEST(target_request, waits_for_a_busy_node_but_not_for_ever) {
+  const reply busy = tl::unexpected(make_error(errc::overloaded, "too many requests"));
+  target_request request{1000};
+  (void)request.start({});
+  for (int i = 0; i < target_request::refusals_max; ++i) ASSERT_TRUE(request.on_reply(busy));
+  EXPECT_FALSE(request.on_reply(busy));
+  EXPECT_EQ(request.end().failure.code, errc::overloaded);
 }
 
 TEST(backup_restore, rejects_flags_that_contradict_each_other) {
