@@ -50,10 +50,11 @@ class Setup(TaskCase):
             # The restore test of a guest without a login prompt would keep the node from backups for ten minutes.
             for task in self.blixard("task list --kind backup-test")["tasks"]:
                 self.demo.nodes.ctl("task", "cancel", str(task["id"]))
-            return self.blixard(f"policy show {policy}")["counts"]["good"]
+            return self.blixard(f"policy show {policy}")["counts"]["local" if is_directory else "good"]
 
         self.addCleanup(self.demo.nodes.ctl, "policy", "delete", policy)
         self.submit("Set up backups")
+        is_directory = self.blixard(f"policy show {policy}")["to"].startswith("/")  # beside the test's disks
         eventually("the backup is good", is_good, 300)
         store = self.blixard(f"backup list {vm}")["backups"][-1]["store"]["path"]
         self.assertIn(b"unpack.py", subprocess.check_output(
@@ -148,7 +149,7 @@ class BackedUpNode(OneNode):
         super().start()
         (self.served / "nas").mkdir()
         self.shell(f"blixard policy create nightly --all --tenant * --to {self.served}/nas --secrets {fast.secrets} "
-                   "--test off --cluster-state off")
+                   "--test off --cluster-state off --local-target on")
 
 
 class Standby(TaskCase):
@@ -225,6 +226,18 @@ class Restore(TaskCase):
             self.choose(vm, "The whole VM")
             self.submit("Restore")
             self.assertEqual(self.counts(vm)[0], count + 1)
+
+    def test_the_summary_says_that_a_vm_without_its_deny_rule_stays_stopped(self):
+        self.create("held")
+        self.counts("held")
+        self.blixard("rule create held --deny --port 22")
+        self.blixard("backup run held")
+        self.blixard("rule delete held")
+        self.blixard("vm delete held --now --force --wait")
+        self.open("backups/default/held")
+        self.b.click("Restore")
+        self.b.click("The whole VM")
+        self.b.sees("without starting it.*rule", ".dry-run")
 
     def test_a_lost_file_comes_back_with_three_clicks(self):
         b, root = self.b, self.directory / "root"

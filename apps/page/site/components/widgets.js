@@ -10,6 +10,7 @@ const STATE_STYLES = [
   ['busy', 'spinner', 'scheduled starting stopping deleting joining draining leaving recovering'],
   ['warn', 'clock', 'pending'],
   ['warn', 'blocked', 'cordoned degraded expiring filling full unused open unprotected unconfined warning lossy'],
+  ['warn', 'warning', 'local'],
   ['idle', 'paused', 'paused suspended frozen'],
   ['idle', 'stopped', 'stopped left deleted new unknown info silenced never cancelled drained exempt'],
 ];

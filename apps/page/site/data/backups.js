@@ -46,8 +46,8 @@ export const TARGET_QUERY = { isCostly: true, everyMs: 60000 };
 export const backupsOf = vm => cachedQuery('backup list', { ...vmParams(vm, 'vm'), timeout: 60 }, TARGET_QUERY);
 
 /** Returns an empty string for a good backup. */
-export const doubtAbout = ({ good, suspect, damaged }) =>
-  damaged ? 'damaged' : !good ? 'not verified' : suspect ? 'suspect' : '';
+export const doubtAbout = ({ good, suspect, damaged, local }) =>
+  damaged ? 'damaged' : !good ? 'not verified' : suspect ? 'suspect' : local ? 'local' : '';
 
 export const backupsLink = ({ tenant, name }) => link(['backups', tenant || 'default', name]);
 

@@ -24,9 +24,9 @@ export function backupHistory(tenant, name) {
   const entry = backupsOf(vm);
   const existing = cachedQuery('vm show', { ...vmParams(vm), fields: 'policies' });
   const isGone = existing.failure?.code === 'not_found';
-  const newest = entry.value?.backups.findLast(backup => backup.good && !backup.suspect);
+  const newest = entry.value?.backups.findLast(backup => !doubtAbout(backup));
   const buttons = [
-    newest && [actionButton(browseAction(vm, clock(newest.taken_ms)), ''), actionButton(restoreAction(vm), '')],
+    entry.value?.backups.length > 0 && [actionButton(browseAction(vm), ''), actionButton(restoreAction(vm), '')],
     existing.value?.policies.some(policy => policy.do === 'backup') && actionButton(onVm(vm, 'Back up now',
       'backup run', { button: 'Back up' }), ''),
     tasks()?.some(task => task.kind === 'attach' && task.vm === name && task.tenant === tenant) &&

@@ -58,8 +58,9 @@ export function backupsScreen() {
 function lastGood(cover) {
   const { state, good_ms, bytes } = cover;
   const notes = notesOf(cover).join('; ');
-  const [tone, iconName] = { good: ['good', 'check'], never: ['idle', 'clock'] }[state] ?? ['bad', 'warning'];
-  const text = [good_ms ? relativeText(good_ms) : 'never', ['late', 'failing'].includes(state) && state];
+  const [tone, iconName] =
+    { good: ['good', 'check'], local: ['warn', 'warning'], never: ['idle', 'clock'] }[state] ?? ['bad', 'warning'];
+  const text = [good_ms ? relativeText(good_ms) : 'never', ['late', 'failing', 'local'].includes(state) && state];
   return withNote(badge(tone, iconName, text.filter(Boolean).join(', ')),
     notes ? messageView(notes) : bytes > 0 && size(bytes));
 }
@@ -94,7 +95,7 @@ function troublesOf({ covers, cluster_state, standby }) {
 
 function policyStatus(policy) {
   const { paused, next_ms, counts, warnings } = policy;
-  const results = ['good', 'never', 'failing', 'late'].filter(key => counts[key])
+  const results = ['good', 'local', 'never', 'failing', 'late'].filter(key => counts[key])
     .map(key => `${counts[key]} ${key === 'never' ? 'not yet run' : key}`);
   return [
     withNote(paused ? stateBadge('paused') : next_ms > 0 && `next run ${relativeText(next_ms)}`, results.join(', ')),

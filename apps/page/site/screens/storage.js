@@ -41,7 +41,11 @@ export function storageScreen() {
   };
 }
 
-const DISK_COLUMNS = { Size: disk => size(disk.bytes), Pool: disk => disk.pool, Replicas: replicas };
+const DISK_COLUMNS = {
+  Size: disk => withNote(size(disk.bytes), disk.backup === false && 'not backed up'),
+  Pool: disk => disk.pool,
+  Replicas: replicas,
+};
 
 const vmDisks = () => vmCard({
   title: 'Disks of VMs',

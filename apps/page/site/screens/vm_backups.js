@@ -20,6 +20,7 @@ function runStatus({ do: action, state, good_ms, late_ms }) {
   const last = good_ms ? `last successful run ${relativeText(good_ms)}` : 'no successful run yet';
   if (state === 'late') return badge('bad', 'warning', `became late ${relativeText(late_ms)}; ${last}`);
   if (state === 'failing') return badge('warn', 'warning', `failing; ${last}`);
+  if (state === 'local') return badge('warn', 'warning', `on the same file system as the disks; ${last}`);
   return good_ms ? badge('good', 'check', last) : badge('idle', 'clock', last);
 }
 

@@ -28,7 +28,7 @@ const backupOf = (vm, { coverage }) => coverage?.get(fullName(vm))?.reduce((a, b
 
 function backupCell({ state = '', good_ms = 0 } = {}) {
   if (good_ms <= 0) return state && stateBadge(state);
-  const title = `last good backup: ${clock(good_ms)}`;
+  const title = `last successful backup: ${clock(good_ms)}`;
   return h('span', { title }, state === 'good' ? `${duration(now() - good_ms)} ago` : stateBadge(state));
 }
 

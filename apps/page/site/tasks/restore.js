@@ -38,7 +38,7 @@ function diskInputs(form, vm) {
 }
 
 const WAYS = {
-  disk: (form, vm) => ({
+  disk: (form, { vm }) => ({
     inputs: [
       diskInputs(form, vm),
       textInput(form, 'new_disk', 'Name of the new disk', { param: 'as', required: true }),
@@ -46,37 +46,38 @@ const WAYS = {
     values: { disk: form.state.disk, as: form.state.new_disk },
     summary: `This creates the detached disk ${form.state.new_disk}. No VM is changed.`,
   }),
-  copy: form => ({
+  copy: (form, { starts }) => ({
     inputs: [textInput(form, 'as', 'Name of the new VM', { required: true }), checkbox(form, 'starts', 'Start it')],
     values: { as: form.state.as, stopped: !form.state.starts },
-    summary: `This creates the VM ${form.state.as}, ${form.state.starts ? 'and starts it' : 'without starting it'}.`,
+    summary: `This creates the VM ${form.state.as}, ${starts ? 'and starts it' : 'without starting it'}.`,
   }),
-  replace: ({ state: { wasUp } }) => ({
+  replace: ({ state: { wasUp } }, { starts }) => ({
     values: { replace: true, stopped: !wasUp },
-    summary: `The VM ${wasUp ? 'is shut down, restored and started again' : 'is restored, and stays stopped'}. ` +
-      'Its present disks are kept as a snapshot.',
+    summary: `The VM is ${starts ? 'shut down, restored and started again'
+      : `${wasUp ? 'shut down and ' : ''}restored, and stays stopped`}. Its present disks are kept as a snapshot.`,
   }),
 };
 
-/** Returns the node's warnings, which say how the result would differ from the original. */
+/** Returns whether the VM would start, and the node's warnings, which say how it would differ from the original. */
 async function dryRun(values) {
   let warnings = [];
-  await change('backup restore', { ...values, dry_run: true }, { onWarnings: all => { warnings = all; } });
-  return warnings;
+  const onWarnings = all => { warnings = all; };
+  const result = await change('backup restore', { ...values, dry_run: true }, { onWarnings });
+  return { warnings, starts: result.desired === 'running' };
 }
 
 function restorePage(form, wanted, vm) {
   const { what, taken, wasUp } = form.state;
-  const { inputs, values, summary } = WAYS[what](form, vm);
+  const { warnings, starts } = !form.checked.isPending && form.checked.value || {};
+  const { inputs, values, summary } = WAYS[what](form, { vm, starts });
   const step = {
     command: 'backup restore',
-    values: { ...vmParams(wanted, 'vm'), taken, ...values },
+    values: { ...vmParams(wanted, 'vm'), taken: taken || null, ...values },
     text: 'Restoring',
     progress: () => progressOf(task => task.kind === 'restore' && task.vm === (values.as ?? wanted.name)),
   };
   const stop =
     { command: 'vm stop', values: { ...vmParams(wanted), wait: 'stopped', timeout: '1h' }, text: 'Shutting down' };
-  const warnings = !form.checked.isPending && form.checked.value;
   return {
     body: inputs,
     button: what === 'replace' ? 'Replace' : 'Restore',
@@ -93,7 +94,7 @@ function restorePage(form, wanted, vm) {
   };
 }
 
-/** `taken` preselects a backup; the default is the newest good one. */
+/** `taken` preselects a backup; by default the cluster chooses, and refuses if that is not safe. */
 export const openRestore = (vm, taken = '') => openTask(`Restore ${fullName(vm)}`, {}, form => page(form, vm, taken));
 
 function page(form, wanted, taken) {
@@ -106,17 +107,14 @@ function page(form, wanted, taken) {
     return { body: fullWidth(failure ? errorNotice(failure) : text), button: 'Restore', steps: [], isBlocked: true };
   }
   const backups = list.backups.toReversed();
-  if (!state.what) {
-    const newest = clock((backups.find(one => !doubtAbout(one)) ?? backups[0]).taken_ms);
-    Object.assign(state, { what: 'files', taken: taken || newest, disk: name, new_disk: `${name}-restored` });
-  }
+  if (!state.what) Object.assign(state, { what: 'files', taken, disk: name, new_disk: `${name}-restored` });
   // The first answer about the VM may be from the cache. Once the steps have begun, they change the VM themselves.
   if (!form.running && !form.results.size) {
     if (state.exists !== Boolean(vm)) Object.assign(state, { as: vm ? `${name}-copy` : name, starts: !vm });
     Object.assign(state, { exists: Boolean(vm), wasUp: vm?.desired !== 'stopped' });
   }
-  const times = new Map(backups.map(one =>
-    [clock(one.taken_ms), [timeText(one.taken_ms), doubtAbout(one)].filter(Boolean).join(', ')]));
+  const times = new Map([['', 'The newest'], ...backups.map(one =>
+    [clock(one.taken_ms), [timeText(one.taken_ms), doubtAbout(one)].filter(Boolean).join(', ')])]);
   const browse = () => navigate(filesLink(wanted, { taken: state.taken }));
   const chosen = state.what !== 'files' ? restorePage(form, wanted, vm)
     : { body: null, button: 'Browse files', steps: [], done: browse };
