@@ -8,7 +8,6 @@ import (
 	"context"
 	"log"
 	"os"
-	"sync"
 
 	"github.com/hashicorp/terraform-plugin-framework/datasource"
 	"github.com/hashicorp/terraform-plugin-framework/provider"
@@ -34,8 +33,6 @@ type blixard struct {
 	api   client
 	disks diskHandover
 	notes planNotes
-	// Two policies that begin to use a backup target at once would both initialise it, and damage it.
-	policyTurn sync.Mutex
 }
 
 func (*blixard) Metadata(_ context.Context, _ provider.MetadataRequest, out *provider.MetadataResponse) {

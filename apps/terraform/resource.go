@@ -67,15 +67,6 @@ func (r *objectResource) ValidateConfig(_ context.Context, in resource.ValidateC
 	}
 }
 
-// takeTurn lets only one policy change at a time. It returns the function that ends the turn.
-func (r *objectResource) takeTurn() func() {
-	if r.Noun != "policy" {
-		return func() {}
-	}
-	r.policyTurn.Lock()
-	return r.policyTurn.Unlock
-}
-
 // compute sets a VM's id and address, unless the plan has promised their values.
 func (r *objectResource) compute(ctx context.Context, o object) error {
 	if r.Noun != "vm" {
@@ -152,7 +143,6 @@ func (r *objectResource) checkNotRenamed(ctx context.Context, o object) error {
 
 // Create records an object whose creation has failed, if it may exist. Terraform then replaces it.
 func (r *objectResource) Create(ctx context.Context, in resource.CreateRequest, out *resource.CreateResponse) {
-	defer r.takeTurn()()
 	next := decodeObject(in.Plan.Raw)
 	// Without this check, a request that never arrives could leave another's object in the state.
 	found, err := r.compare(ctx, next)
@@ -198,7 +188,6 @@ func (r *objectResource) create(ctx context.Context, o object, warnings *diag.Di
 }
 
 func (r *objectResource) Update(ctx context.Context, in resource.UpdateRequest, out *resource.UpdateResponse) {
-	defer r.takeTurn()()
 	prior, next := decodeObject(in.State.Raw), decodeObject(in.Plan.Raw)
 	imported, _ := in.Private.GetKey(ctx, importedKey)
 	if report(&out.Diagnostics, r.update(ctx, prior, next, imported != nil)) ||

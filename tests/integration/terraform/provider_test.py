@@ -371,7 +371,7 @@ class Data(ProviderCase):
         self.start(1)
         work, target = self.workspace(), self.directory / "target"
         target.mkdir()
-        work.resources["blixard_policy.p"] = {"count": 3, "name": "p${count.index}", "all": True, "to": str(target),
+        work.resources["blixard_policy.p"] = {"count": 6, "name": "p${count.index}", "all": True, "to": str(target),
                                               "secrets": "RESTIC_PASSWORD=one\n"}
         work.apply()
         self.assertEqual(len(list(target.glob("clusters/catalog/keys/*"))), 1)
