@@ -1,6 +1,6 @@
 // The `image` commands: definitions, requests and output. An image is a stored disk or ISO file
 // from which VMs are created.
-#include "messages/domain/kept_states.hpp"
+#include "runtime/cli/commands/data/image.hpp"
 
 #include <algorithm>
 #include <array>
