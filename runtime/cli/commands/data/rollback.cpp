@@ -223,8 +223,10 @@ class guided_rollback final : public procedure {
     if (const auto saved = inv_.value("--save-as")) add("snapshot create " + name + "@" + *saved);
     auto detached = lines_.size();
     for (const auto& disk : newer_disks_) add("disk detach " + disk);
+    // After a detachment, the cluster would not recognise the saved snapshot as the present state.
+    const bool discards = inv_.has("--discard") || (inv_.has("--save-as") && !newer_disks_.empty());
     add("snapshot restore " + name + " " + wanted_.image() + (wanted_.cold() ? " --cold" : "") +
-        (wanted_.force() ? " --force" : "") + (inv_.has("--discard") ? " --discard" : ""));
+        (wanted_.force() ? " --force" : "") + (discards ? " --discard" : ""));
     for (const auto& disk : newer_disks_) add("disk attach " + disk + " " + name, detached++);
     if (restarts()) add("vm start " + name, 0);
     add("vm show " + name);
