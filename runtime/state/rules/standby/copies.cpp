@@ -99,7 +99,8 @@ tl::expected<void, error> add_newest(const machine::tables& t, copy_list all,
   if (all.empty())
     return tl::unexpected(make_error(errc::not_found, "there is no copy from that time",
                                      "see `backup list VM --cluster " + wanted.cluster() + "`"));
-  auto newest_ms = credible_time_of(all.back()->backup());
+  const auto& newest = all.back()->backup();
+  auto newest_ms = credible_time_of(newest);
   std::ranges::stable_sort(all, {}, [](const auto* copy) { return !copy->backup().damaged(); });
   const auto usable = std::find_if(all.rbegin(), all.rend(), [&t](const pb::StandbyCopy* copy) {
     return t.vms_and_nodes.is_present(node_id{copy->backup().copy().node()});
@@ -110,9 +111,14 @@ tl::expected<void, error> add_newest(const machine::tables& t, copy_list all,
         "the copy is on node " + std::to_string(all.back()->backup().copy().node()) +
             ", which is down",
         "bring that node back, or restore from the target with --from URL --secrets FILE"));
-  if (auto ok = describe::check_choice((*usable)->backup(), choices, taken);
-      !ok && !wanted.is_for_test())
-    return ok;
+  auto ok = describe::check_choice((*usable)->backup(), choices, taken);
+  if (ok && taken.empty() && (*usable)->backup().taken_ms() != newest.taken_ms())
+    ok = newest.damaged()
+             ? describe::check_choice(newest, choices, taken)
+             : describe::check_choice(
+                   (*usable)->backup(), choices, taken,
+                   make_error(errc::unavailable, "the node with a newer copy is down"));
+  if (!ok && !wanted.is_for_test()) return ok;
   const auto& chosen = *to.add_backups() = selected_backup(t, **usable, cluster);
   to.set_manifest((*usable)->manifest());
   if (wanted.before_ms() == 0 && taken.empty())

@@ -148,6 +148,15 @@ TEST_F(standby, another_node_takes_over_after_an_hour_and_a_restore_uses_a_node_
   end(run_on(1), placed(0, "web"));
   end(run_on(1), fetched(new_year));
   EXPECT_EQ(choice()->backups(0).copy().node(), 1U);
+
+  add_node(2, 2);
+  at(17 * hour);
+  end(run_on(1), placed(0, "web"));
+  ASSERT_EQ(run_on(2).kind(), pb::Run::REFRESH);
+  end(run_on(2), fetched(new_year + hour));
+  ASSERT_EQ(execute("node_down { node: 2 incarnation: 2 }").message(), "");
+  ASSERT_FALSE(choice()) << "an older copy is used only by name";
+  EXPECT_THAT(choice().error().hint, HasSubstr("--taken"));
 }
 
 TEST_F(standby, copies_cannot_fill_the_state) {
