@@ -139,6 +139,11 @@ void sync_backup_targets(const state::machine& machine, const shared_info& info)
   for (const auto& vm : machine.policies().renamed_vms())
     renamed.emplace(blixard::backups::path_of_vm(info.cluster.value(), *vm), vm->spec().name());
   info.backup_service->set_renamed(std::move(renamed));
+  blixard::backups::target_users users;
+  std::get<state::policy_table>(machine.policies().tables().all).items().for_each([&](auto& i) {
+    users[i.message->url()].emplace(tenant_or_default(i.message->tenant()));
+  });
+  info.backup_service->set_users(std::move(users));
 }
 
 void sync_backup_runs(const state::machine& machine, const shared_info& info,

@@ -337,6 +337,7 @@ start_result<void> node::start_vms() {
        .snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); },
        .targets = [this] { return backups_->targets(); },
        .renamed = [this] { return backups_->renamed(); },
+       .target_users = [this] { return backups_->users(); },
        .take_choice = [this](const auto& wanted) { return backups_->take_choice(wanted); },
        .copy = [this](const auto& key) { return backups_->copy(key); },
        .attach = [this](auto request) { supervisor_->attach_backup(std::move(request)); },

@@ -134,6 +134,7 @@ image_store::image_store(settings s)
              .view_offline_disks = std::bind_front(&image_store::view_offline_disks, this),
              .targets = settings_.targets,
              .renamed = settings_.renamed,
+             .target_users = settings_.target_users,
              .take_choice = settings_.take_choice,
              .copy = settings_.copy,
              .cluster = [this] { return cluster_.value(); },

@@ -52,6 +52,7 @@ class image_store {
     logger log = {};
     targets_fn targets = {};
     renamed_fn renamed = {};
+    users_fn target_users = {};
     choice_fn take_choice = {};
     copy_fn copy = {};
     attach_fn attach = {};

@@ -117,7 +117,9 @@ checked jobs::backup_restorer::find() {
         place, tenant_, wanted_.vm(), {.should_continue = [this] { return should_continue(); }},
         all_.services_.renamed ? all_.services_.renamed() : backups::current_names{}, &unread);
     if (!listed) {
-      unread = problem = listed.error();
+      problem = listed.error();
+      const auto& users = all_.services_.target_users;
+      if (!users || !backups::is_foreign_target(users(), place.url, tenant_)) unread = problem;
       continue;
     }
     for (const auto& row : existing->policies())

@@ -60,6 +60,8 @@ struct job_watcher {
 using targets_fn = std::function<std::vector<pb::BackupTarget>()>;
 /// Returns the current names of the renamed VMs (backups::current_names).
 using renamed_fn = std::function<std::map<std::string, std::string>()>;
+/// Returns the tenants that use each target (backups::target_users).
+using users_fn = std::function<std::map<std::string, std::set<std::string>>()>;
 /// See backups::target_requests::take_choice().
 using choice_fn = std::function<pb::StoreReport(const pb::BackupFetch&)>;
 /// See backups::service::copy().
@@ -75,6 +77,7 @@ class jobs {
     offline_view_fn view_offline_disks;
     targets_fn targets = {};
     renamed_fn renamed = {};
+    users_fn target_users = {};
     choice_fn take_choice = {};
     copy_fn copy = {};
     std::function<std::uint64_t()> cluster = {};                      // returns the cluster id

@@ -12,6 +12,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -31,6 +32,16 @@ using current_names = std::map<std::string, std::string>;
 /// Returns a repository's path without the number N of VM.ID-N.
 [[nodiscard]] inline std::string stem_of(const std::string& path) {
   return path.substr(0, path.find('-', path.find('.')));
+}
+
+/// The tenants of the policies that use each target, by its URL.
+using target_users = std::map<std::string, std::set<std::string>>;
+/// Returns true if only other tenants' policies use the target. If it fails, that does not hold up
+/// this tenant's restores.
+[[nodiscard]] inline bool is_foreign_target(const target_users& users, const std::string& url,
+                                            const std::string& tenant) {
+  const auto found = users.find(url);
+  return found != users.end() && !found->second.contains(tenant) && !found->second.contains("*");
 }
 
 inline constexpr const char* catalog_path = "clusters/catalog";

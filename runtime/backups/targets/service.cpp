@@ -89,6 +89,16 @@ current_names service::renamed() const {
   return renamed_;
 }
 
+void service::set_users(target_users all) {
+  const std::scoped_lock lock{mutex_};
+  users_ = std::move(all);
+}
+
+target_users service::users() const {
+  const std::scoped_lock lock{mutex_};
+  return users_;
+}
+
 tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& request,
                                                   const std::string& caller,
                                                   target_request_info info) {
@@ -96,6 +106,7 @@ tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& request
   info.cluster = settings_.here.cluster;
   info.targets = targets_;
   info.renamed = renamed_;
+  info.users = users_;
   info.data_dir = settings_.here.data_dir;
   return requests_.ask(request, caller, std::move(info));
 }

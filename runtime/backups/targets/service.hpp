@@ -60,6 +60,8 @@ class service {
   [[nodiscard]] std::vector<pb::BackupTarget> targets() const;
   void set_renamed(current_names all);
   [[nodiscard]] current_names renamed() const;
+  void set_users(target_users all);
+  [[nodiscard]] target_users users() const;
 
   using copy_list = std::vector<std::shared_ptr<const pb::StandbyCopy>>;
   /// Passes in all copies on this node. The files of any others are deleted between runs, so the
@@ -103,6 +105,7 @@ class service {
   std::optional<copy_list> copies_;  // unset until the state is known
   bool may_have_unlisted_ = false;
   current_names renamed_;
+  target_users users_;
   target_requests requests_;
 };
 

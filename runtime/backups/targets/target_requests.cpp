@@ -43,7 +43,8 @@ class request_runner {
       // A client would take `unavailable` to mean that the node itself is unreachable.
       if (failed->code == errc::unavailable) failed->code = errc::invalid_state;
       report_.add_notes(failed->message);
-      unread_ = failed;
+      const std::string tenant{tenant_or_default(request_.list().tenant())};
+      if (!is_foreign_target(info_.users, named.url(), tenant)) unread_ = failed;
     }
     if (request_.has_protect() || request_.list().newest()) {
       if (failed && candidates_.empty()) return tl::unexpected(*failed);

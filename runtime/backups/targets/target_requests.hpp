@@ -33,6 +33,7 @@ struct target_request_info {
   std::uint64_t vm_id = 0;  // id of the existing VM with the requested name; 0 if there is none
   std::map<std::string, pb::BackupTest> tests;  // that VM's last restore tests, by target URL
   current_names renamed;
+  target_users users;
   std::vector<pb::StoredBackup> copies;  // of that VM, if the caller may use them
   /// For Listing.checks_target: the answer from the copies, and the target that they came from.
   pb::StoreReport from_copies;

@@ -176,7 +176,30 @@ class Choice(Defaults):
         self.assert_restores(cluster, old, "--taken", time_of(first))
         self.assert_restores(cluster, old, "--from", str(self.target))
         unmounted.rename(second)
+        foreign = self.directory / "foreign"
+        foreign.mkdir()
+        cluster.ok(*self.of_all("--tenant", "shop", name="shop", to=foreign))
+        shutil.rmtree(foreign)
         self.assert_restores(cluster, new)
+
+    @full
+    def test_a_lost_disk_that_was_left_out_does_not_hold_up_a_rescue(self):
+        cluster = self.stopped()
+        cluster.ok("disk", "create", "scratch", "--size", "1M")
+        cluster.ok("disk", "attach", "scratch", "web")
+        cluster.ok("disk", "set", "scratch", "--backup", "off")
+        self.start_and_stop(cluster)
+        cluster.ok(*self.of_all())
+        content = self.overwrite(cluster, "web", 4096, 512)
+        self.back_up(cluster)
+        for name in ("web", "scratch"):
+            self.file_of(cluster, name).unlink()
+        cluster.ok("vm", "start", "web")
+        eventually("the loss is known", lambda: "--accept-loss" in str(cluster.ok("vm", "show", "web")))
+        cluster.ok("backup", "restore", "--vm", "web", "--replace", "--accept-loss", timeout=BACKGROUND_TIMEOUT)
+        self.start_and_stop(cluster)
+        self.assertEqual(self.file_of(cluster, "web").read_bytes()[4096:], content[4096:])
+        self.assertEqual(self.file_of(cluster, "scratch").read_bytes(), bytes(MIB))
 
 
 class Prunes(Defaults):

@@ -77,8 +77,9 @@ void problem_search::report_local_target(const pb::Policy& policy) {
   add(alert_kinds::backup_local, "policy/" + key_of_policy(policy) + "/local", about,
       {"the target " + policy.url() + " of policy " + about.text() +
            " is on the same file system as the disks, so one failure would destroy both",
-       "if a mount is missing, mount it and run `policy set " + about.text() +
-           " --init`; otherwise choose another target with --to, or accept this one with `policy "
+       "if a mount is missing, mount it, and run `policy set " + about.text() +
+           " --init` and `policy run " + about.text() +
+           "`; otherwise choose another target with --to, or accept this one with `policy "
            "set " +
            about.text() + " --local-target on`"});
 }

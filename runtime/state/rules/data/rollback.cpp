@@ -235,15 +235,18 @@ bool disk_rollback::may_restore(const pb::Vm& vm, const pb::Image& image,
   if (!has_own_disk(vm)) return reject(vm_text + " has no disk of its own", {});
   for (const auto& disk : vm.disks()) {
     const auto* file = file_for(*this, image, vm, disk);
-    if (file == nullptr && is_firmware(disk)) continue;  // it is recreated empty
+    // These are recreated empty. A disk that backups leave out must be lost or unused for that.
+    if (file == nullptr && (is_firmware(disk) || (disk.skips_backup() && disk.format().empty())))
+      continue;
     if (file == nullptr)
-      return reject(
-          label + worded(" does not contain disk ", " has nothing of disk ") + quote(disk.name()),
-          "`disk detach " + disk.name() + "` first, and attach it again" +
-              (level() >= rescue_level && image.passing()
-                   ? "; if it is lost, `vm start " + vm.spec().name() +
-                         " --accept-loss` replaces it"
-                   : ""));
+      return reject(label + worded(" does not contain disk ", " has nothing of disk ") +
+                        quote(disk.name()) +
+                        (disk.skips_backup() && image.passing() ? ", which has --backup off" : ""),
+                    "`disk detach " + disk.name() + "` first, and attach it again" +
+                        (level() >= rescue_level && image.passing()
+                             ? "; if it is lost, `vm start " + vm.spec().name() +
+                                   " --accept-loss` replaces it"
+                             : ""));
     const bool is_available = std::ranges::any_of(
         file->nodes(), [this](std::uint64_t n) { return vms_and_nodes.is_present(node_id{n}); });
     if (!is_available)
