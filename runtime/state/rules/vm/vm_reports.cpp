@@ -328,6 +328,11 @@ bool vm_report_applier::apply_work_files(const pb::Vm& vm, const pb::VmReport::O
     bind_to_work_files(out, derive_disk_id(applied, time_ms, "work/" + std::to_string(vm.id())));
   else
     out.clear_disks();
+  if (binds && vm.move_to() != 0) {  // its first file is newer than the migration
+    out.clear_move_to();
+    out.set_generation(vm.generation() + 1);
+    emit_event(out, now(), make_reason(reason::STAYS, {vm.node(), 1}));
+  }
   vms_and_nodes.put_vm(std::move(out));
   return true;
 }
@@ -351,18 +356,12 @@ pb::Vm vm_report_applier::after_cold_migration(const pb::Vm& vm,
       emit_event(out, now(), because(make_reason(reason::STOPPED), reported(one, level())));
   }
   // With replica lag, disks that were neither closed nor drained may have writes only on this node.
-  // The VM then stays, unless its owner has given up this replica. So does a process that has
-  // written its first file since the migration began.
+  // The VM then stays, unless its owner has given up this replica.
   const bool is_drained = out.drained_opener() != 0 && out.drained_opener() == vm.disks_opener();
   const bool has_disk_here = replica_on(vm, node_id{vm.node()}) != nullptr;
-  const bool has_lagging_writes =
-      vm.disks_open() && !is_drained && vm.spec().copy_lag_seconds() != 0;
-  const bool has_work_files = level() >= process_files_level && is_bound_by_work_files(vm);
-  if (has_disk_here && (has_lagging_writes || has_work_files)) {
+  if (vm.disks_open() && !is_drained && vm.spec().copy_lag_seconds() != 0 && has_disk_here) {
     out.set_generation(vm.generation() + 1);
-    auto why = make_reason(reason::STAYS, {vm.node()});
-    if (has_work_files) why.add_n(1);
-    emit_event(out, now(), std::move(why));
+    emit_event(out, now(), make_reason(reason::STAYS, {vm.node()}));
     assign_with_fitting_spec(*this, out, node_id{vm.node()}, {.resident = node_id{vm.node()}});
     if (!is_desired_running_or_paused(vm)) enter_phase(out, now(), pb::PHASE_STOPPED);
     return out;
@@ -416,6 +415,7 @@ std::string vm_report_applier::apply_one(node_id from, const pb::VmReport::One& 
     vm = vms_and_nodes.vm(id);
   }
   if (apply_work_files(*vm, one)) vm = vms_and_nodes.vm(id);
+  if (vm->generation() != one.generation()) return {};
   if (apply_warm_start_report(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   if (apply_device_report(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   if (apply_job_report(*this, *vm, one)) vm = vms_and_nodes.vm(id);
