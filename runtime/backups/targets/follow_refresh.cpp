@@ -54,7 +54,7 @@ class copy_refresh : follow_context {
 
   store::done run() {
     find_local_copies();
-    if (auto checked = check_copies(); !checked) return as_done(std::move(checked));
+    if (const auto checked = check_copies(); !checked) return as_done(checked);
     auto newest = newest_good_backup(from_);
     if (!newest) return tl::unexpected(newest.error());
     if (newest->id().empty() && row_.followed().is_outdated()) return {};
