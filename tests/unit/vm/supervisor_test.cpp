@@ -9,6 +9,7 @@
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/guard/shared/qmp.hpp"
 #include "runtime/guard/shared/record.hpp"
+#include "runtime/vm/host/second_fence.hpp"
 #include "tests/unit/vm/supervised.hpp"
 
 namespace blixard::vm {
