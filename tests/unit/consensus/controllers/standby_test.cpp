@@ -146,15 +146,11 @@ TEST_F(standby, another_node_takes_over_after_an_hour_and_a_restore_uses_a_node_
   }
   at(16 * hour);
   end(run_on(1), placed(0, "web"));
-  end(run_on(1), fetched(new_year));
+  end(run_on(1), fetched(new_year + hour));
   EXPECT_EQ(choice()->backups(0).copy().node(), 1U);
 
   add_node(2, 2);
-  at(17 * hour);
-  end(run_on(1), placed(0, "web"));
-  ASSERT_EQ(run_on(2).kind(), pb::Run::REFRESH);
-  end(run_on(2), fetched(new_year + hour));
-  ASSERT_EQ(execute("node_down { node: 2 incarnation: 2 }").message(), "");
+  ASSERT_EQ(execute("node_down { node: 1 incarnation: 1 }").message(), "");
   ASSERT_FALSE(choice()) << "an older copy is used only by name";
   EXPECT_THAT(choice().error().hint, HasSubstr("--taken"));
 }
