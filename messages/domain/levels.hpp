@@ -245,6 +245,8 @@ inline constexpr std::uint32_t process_files_level = 6;
 inline constexpr std::uint32_t early_repair_level = 6;
 /// A rollback needs a snapshot of the state that it replaces, and the cluster deletes that in time.
 inline constexpr std::uint32_t kept_states_level = 6;
+/// `vm set` enlarges the system disk in the same entry as its other changes.
+inline constexpr std::uint32_t vm_set_disk_level = 6;
 /// A VM's NICs can be disconnected.
 inline constexpr std::uint32_t disconnected_nics_level = 6;
 /// A VM that is restored alone is not exposed without the deny rules that it had.
