@@ -157,6 +157,7 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::TOLD_TO_MOVE_LIVE, {"vm.move"}},
     {reason::TOLD_TO_MOVE_REPLICA, {"vm.move_replica"}},
     {reason::POOL_MOVE_DONE, {"vm.disk_moved"}},
+    {reason::POOL_MOVE_REBUILDS, {"vm.disk_move_rebuilds"}},
     {reason::POOL_MOVE_STOPPED, {"vm.disk_move_stopped"}},
     {reason::MOVED_LIVE, {"vm.moved"}},
     {reason::MOVED_WITHOUT, {"vm.moved"}},

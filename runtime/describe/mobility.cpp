@@ -103,6 +103,8 @@ std::string live_move_sentence(const text_context& v, const reason& why, const s
     case reason::POOL_MOVE_STOPPED:
       return "the live move to another pool has stopped, because the VM did not migrate" +
              (cause.empty() ? "" : ": " + cause);
+    case reason::POOL_MOVE_REBUILDS:
+      return "its replica on " + node() + " is deleted, and will be rebuilt there in the new pool";
     case reason::POOL_MOVE_DONE:
       return "its disk has moved to pool '" + name_of(why, 0) + "'";
     default:

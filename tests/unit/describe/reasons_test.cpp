@@ -582,6 +582,9 @@ TEST(reason_text, every_code_is_covered_by_a_test) {
         << code;
     known.insert(code);
   }
+  EXPECT_EQ(sentence_for(make_reason(reason::POOL_MOVE_REBUILDS, {2})),
+            "its replica on node 2 is deleted, and will be rebuilt there in the new pool");
+  known.insert(reason::POOL_MOVE_REBUILDS);
   known.insert(reason::READ_IN_BACKUP);  // only in events; see browse_test.py
   known.insert(reason::SIGNED_IN);       // only in events; see sso_test.py
   const auto* codes = reason::Code_descriptor();
