@@ -263,6 +263,8 @@ inline constexpr std::uint32_t tenant_names_level = 6;
 inline constexpr std::uint32_t safe_backups_level = 6;
 /// New disks leave the trash its space, and what it cannot keep is deleted only on request.
 inline constexpr std::uint32_t trash_promise_level = 6;
+/// The cluster checks drains, carries out workflows, and keeps the recent finished tasks.
+inline constexpr std::uint32_t workflows_level = 6;
 /// A suspended VM whose disk is kept is deleted only by force.
 inline constexpr std::uint32_t kept_memory_level = 6;
 /// A live move between pools can rebuild the replicas on their own nodes.

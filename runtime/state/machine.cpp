@@ -377,6 +377,12 @@ pb::Answer apply_nested_command(const command_context& w, const pb::Command& c) 
   return std::move(*out.answer);
 }
 
+const rule_set& no_rules() {
+  static const rule_set none;
+  return none;
+}
+const rule_set& workflow_rules() { return no_rules(); }
+
 const command_rule* rule_of_command(std::uint32_t field) noexcept {
   return field < rule_index::numbers ? rules().commands[field] : nullptr;
 }

@@ -2,6 +2,7 @@
 // resource".
 #pragma once
 
+#include <string>
 #include <tuple>
 
 #include "messages/domain/networks.hpp"
@@ -36,6 +37,8 @@ const rule_set& notification_rules();
 const rule_set& alert_rules();
 const rule_set& silence_rules();
 const rule_set& sso_rules();
+const rule_set& workflow_rules();
+const rule_set& no_rules();
 
 using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_rules>;
 using settings_table = named_table<pb::ClusterSettings, &pb::ClusterSettings::name, settings_rules>;
@@ -59,6 +62,14 @@ using notification_table =
 using alert_table = named_table<pb::Alert, &pb::Alert::key, alert_rules>;
 using silence_table = named_table<pb::Silence, &pb::Silence::name, silence_rules>;
 using sso_table = named_table<pb::Sso, &pb::Sso::name, sso_rules>;
+[[nodiscard]] inline const std::string& key_of_workflow(const pb::Workflow& w) noexcept {
+  return w.task().key();
+}
+using workflow_table = named_table<pb::Workflow, key_of_workflow, workflow_rules>;
+using workflow_secrets_table =
+    named_table<pb::WorkflowSecrets, &pb::WorkflowSecrets::key, no_rules>;
+using step_table = named_table<pb::TaskStep, &pb::TaskStep::key, no_rules>;
+using finished_table = named_table<pb::FinishedTask, &pb::FinishedTask::key, no_rules>;
 
 using all_tables = std::tuple<  //
     key_table,                  //
@@ -86,11 +97,15 @@ using all_tables = std::tuple<  //
     silence_table,              //
     sso_table,                  //
     copy_table,                 //
+    workflow_table,             //
+    workflow_secrets_table,     //
+    step_table,                 //
+    finished_table,             //
     authority_table>;
 
 /// The tables that backups omit: those with secrets, and what makes no sense without them.
 using secret_tables = std::tuple<authority_table, target_table, notifier_table, notification_table,
-                                 alert_table, sso_table>;
+                                 alert_table, sso_table, workflow_secrets_table>;
 
 /// The tables, besides VMs and nodes, that nodes apply to their hosts. A node gets a new copy
 /// whenever one of them changes (host_view.hpp).

@@ -31,6 +31,7 @@ struct machine::tables {
   bool has_pending_event =
       false;                 // `scratch` holds that command, and its event is not yet recorded
   missing_role denied_role;  // the missing role, if the command was refused for that
+  std::uint64_t workflow = 0;  // the workflow of which the command is a step, or 0
   std::uint64_t next_vm_id = 1;
   all_tables all;
   key_table& kv = std::get<key_table>(all);
@@ -61,12 +62,14 @@ struct machine::tables {
   // --- snapshot.cpp
   [[nodiscard]] snapshot_view view() const;
 
+  /// Checks the caller's permissions, and runs the command's rule.
+  void dispatch(const pb::Command& command, applied_result& out);
+
  private:
   void execute(const entry& e, applied_result& out);
   template <class Run>  // void(pb::Answer&)
   void execute_once(std::string_view client, std::uint64_t seq, std::uint64_t caller,
                     const entry& e, applied_result& out, Run&& run);
-  void dispatch(const pb::Command& command, applied_result& out);
   [[nodiscard]] hash128 counters_hash() const;
   void answer_with_full_list(const pb::Query& query, pb::Answer& out) const;
 };
