@@ -72,7 +72,8 @@ std::string awaited_replica_text(const text_context& v, const reason& why) {
   const auto out = "waiting for the replica on " + v.node(number_of(why, 0)) + ": ";
   if (number_of(why, 1) == pb::Disk::DAMAGED) return out + "it is damaged";
   if (number_of(why, 1) == pb::Disk::POOL_UNAVAILABLE) return out + "its pool is unavailable";
-  return out + (number_of(why, 1) == pb::Disk::NODE_UNAVAILABLE ? "the node is down" : why.said());
+  if (number_of(why, 1) == pb::Disk::NODE_UNAVAILABLE) return out + "the node is down";
+  return out + (why.said().empty() ? "it is out of date" : why.said());
 }
 
 }  // namespace
@@ -97,6 +98,9 @@ std::string live_move_sentence(const text_context& v, const reason& why, const s
     case reason::POOL_MOVE_AWAITS_GUEST:
       return "waiting for the VM to run";
     case reason::POOL_MOVE_LACKS_NODE:
+      if (number_of(why, 0) != 0)
+        return "needs a spare node, or else " + node() +
+               " to be ready and uncordoned, with a working path, and room in its pools";
       return "needs a spare node: one without a replica that could run it, with a working path to "
              "its node, and room in all its pools; it needs one more for each replica on a node "
              "that could not run it";

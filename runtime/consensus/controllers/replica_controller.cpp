@@ -8,6 +8,7 @@
 #include "messages/domain/pools.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/consensus/controllers/stamped.hpp"
+#include "runtime/state/core/in_place_move.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/placement/live_move.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
@@ -34,6 +35,13 @@ pb::Command migration_command(const pb::Vm& vm, node_id to) {
   out.mutable_vm_move()->set_name(vm.spec().name());
   out.mutable_vm_move()->set_to(to.value());
   return out;
+}
+
+/// Returns true while a relocation or a step of a live move is under way.
+bool is_relocating(const pb::Vm& vm) {
+  return state::has_extra_replica(vm) || vm.moving().for_pool() ||
+         (state::moves_in_place(vm) && (vm.has_verifying() || vm.disks(0).is_read() ||
+                                        state::lacks_redundancy(vm, vm.disks(0))));
 }
 
 }  // namespace
@@ -73,17 +81,24 @@ std::optional<pb::CopyPlace> replica_controller::relocation_for(const state::inv
 std::optional<pb::Command> replica_controller::live_move_for(const state::inventory& in,
                                                              const pb::Vm& vm,
                                                              std::uint64_t now_ns) {
-  if (!has_live_move(vm) || !may_relocate()) return std::nullopt;
+  // A move in place keeps its turn, because its verification is valid only for a while.
+  const bool has_turn = relocating_.contains(vm_id{vm.id()}) && !outages_.is_any_planned();
+  if (!has_live_move(vm) || !(has_turn || may_relocate())) return std::nullopt;
   const auto step = state::next_live_move_step(in, vm);
   pb::Command out;
   if (step.migration_target) {
     out = migration_command(vm, step.migration_target);
     out.mutable_vm_move()->set_only_live(true);
     out.mutable_vm_move()->set_for_pool(true);
-  } else if (step.new_replica) {
-    out.mutable_copy_place()->set_vm(vm.id());
-    out.mutable_copy_place()->set_generation(vm.copies_generation());
-    out.mutable_copy_place()->set_add(step.new_replica.value());
+  } else if (step.new_replica || step.rebuilt_replica) {
+    pb::CopyPlace wanted;
+    wanted.set_vm(vm.id());
+    wanted.set_generation(vm.copies_generation());
+    wanted.set_add(step.new_replica.value());
+    wanted.set_drop(step.rebuilt_replica.value());
+    const auto request = state::with_check_first(in, vm, std::move(wanted));
+    if (!request) return std::nullopt;
+    *out.mutable_copy_place() = *request;
   } else {
     return std::nullopt;
   }
@@ -99,7 +114,7 @@ void replica_controller::forget_finished(const state::machine& m, std::uint64_t 
   std::erase_if(relocating_, [&](const auto& began) {
     const auto vm = m.vm(began.first);
     return !proposed_.contains(began.first) &&
-           (!vm || !(state::has_extra_replica(*vm) || vm->moving().for_pool()) ||
+           (!vm || !is_relocating(*vm) ||
             std::cmp_greater_equal((now_ns - began.second) / 1'000'000, timeout_ms_));
   });
 }

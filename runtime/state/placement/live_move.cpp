@@ -3,14 +3,18 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/link_faults.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_stops.hpp"
 #include "messages/limits.hpp"
+#include "runtime/state/core/in_place_move.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replica_gate.hpp"
@@ -40,11 +44,9 @@ class live_move_planner {
     });
     auto to = migrates ? migration_target() : spare_node(true);
     if (!to && !migrates) to = spare_node(false);
+    if (!to && !migrates && moves_in_place(vm_)) return next_rebuild();
     if (!to) return {migrates ? why_no_target() : make_reason(reason::POOL_MOVE_LACKS_NODE)};
-    // A new replica would reuse the file that is still in the old pool.
-    if (replica_on(vm_, to) == nullptr && std::ranges::any_of(vm_.disks(), [&](const auto& disk) {
-          return awaits_removal(info(to), disk.id());
-        }))
+    if (replica_on(vm_, to) == nullptr && has_old_files(info(to), vm_))
       return {make_reason(reason::POOL_MOVE_AWAITS_REMOVAL, {to.value()})};
     live_move_step out{make_reason(reason::POOL_MOVE_IS_QUEUED)};
     (migrates ? out.migration_target : out.new_replica) = to;
@@ -54,11 +56,15 @@ class live_move_planner {
   [[nodiscard]] reason obstacle() const {
     // The node of a surplus replica is about to become spare, and cannot be judged before.
     const bool has_surplus = has_extra_replica(vm_);
-    if (awaits_live_move(vm_, own_) && !migration_target())
+    if (awaits_live_move(vm_, own_) && !migration_target(moves_in_place(vm_)))
       if (auto why = why_no_target(); !has_surplus || why.code() != reason::POOL_MOVE_LACKS_NODE)
         return why;
-    return has_surplus || has_enough_spare_nodes() ? reason{}
-                                                   : make_reason(reason::POOL_MOVE_LACKS_NODE);
+    if (has_surplus || has_enough_spare_nodes()) return {};
+    if (!moves_in_place(vm_)) return make_reason(reason::POOL_MOVE_LACKS_NODE);
+    for (const auto& c : replicas())
+      if (is_marked(c) && !could_rebuild(node_id{c.node()}))
+        return make_reason(reason::POOL_MOVE_LACKS_NODE, {c.node()});
+    return {};
   }
 
  private:
@@ -88,20 +94,61 @@ class live_move_planner {
     }
     if (vm_.move_to() != 0) return make_reason(reason::POOL_MOVE_MIGRATES, {vm_.move_to()});
     if (vm_.has_arrival()) return make_reason(reason::POOL_MOVE_MIGRATES, {vm_.node()});
-    if (std::cmp_less(replicas().size(), vm_.spec().copies()) ||
-        std::ranges::any_of(vm_.disks(), &pb::Disk::differs))
+    const bool is_short = std::cmp_less(replicas().size(), vm_.spec().copies());
+    if (is_short && moves_in_place(vm_))
+      if (const auto node = first_node([this](const auto& n) { return has_old_files(n, vm_); }))
+        return make_reason(reason::POOL_MOVE_AWAITS_REMOVAL, {node.value()});
+    if (is_short || std::ranges::any_of(vm_.disks(), &pb::Disk::differs))
       return make_reason(reason::POOL_MOVE_AWAITS_REPLICA);
     if (has_extra_replica(vm_)) return make_reason(reason::POOL_MOVE_VERIFIES);
     return {};
   }
 
-  [[nodiscard]] node_id draining_node() const {
+  [[nodiscard]] node_id first_node(const std::function<bool(const pb::Node&)>& test) const {
     node_id out;
     in_.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
-      if (!n.info->removed() && (n.info->has_drain() || is_draining_only_vms(*n.info))) out = n.id;
+      if (!n.info->removed() && test(*n.info)) out = n.id;
       return !out;
     });
     return out;
+  }
+
+  [[nodiscard]] node_id draining_node() const {
+    return first_node([](const auto& n) { return n.has_drain() || is_draining_only_vms(n); });
+  }
+
+  /// Returns true if the node would accept a new replica in place of its own. That one is already
+  /// counted in the pools that it moves to.
+  [[nodiscard]] bool could_rebuild(node_id node) const {
+    if (!is_open_to_vms(node) || info(node).state() != pb::NODE_READY ||
+        (node != own_ && are_apart(info(own_), info(node))))
+      return false;
+    return std::ranges::all_of(vm_.disks(), [&n = *in_.find(node)](const pb::Disk& disk) {
+      const auto* pool = pool_on(*n.info, disk.pool());
+      const auto size = n.capacity.in_pool(disk.pool());
+      return size != 0 && n.allocated.in_pool(disk.pool()) <= size &&
+             (pool == nullptr || (pool->problem().empty() && !pool->is_filling()));
+    });
+  }
+
+  /// Requires a marked replica on another node. One that is not usable goes first.
+  [[nodiscard]] live_move_step next_rebuild() const {
+    std::vector<std::pair<usability, node_id>> others;  // the worst first
+    for (const auto& c : replicas())
+      if (const node_id node{c.node()}; node != own_ && is_marked(c))
+        others.emplace_back(usability_of(in_, vm_, node), node);
+    std::ranges::stable_sort(others, std::greater{}, [](const auto& one) { return one.first; });
+    if (const auto [state, node] = others.back(); others.size() > 1 && state != pb::Disk::USABLE)
+      return {make_reason(reason::POOL_MOVE_AWAITS_REPLICA,
+                          {node.value(), static_cast<std::uint64_t>(state)})};
+    const auto node = others.front().second;
+    if (!could_rebuild(node)) return {make_reason(reason::POOL_MOVE_LACKS_NODE, {node.value()})};
+    const auto why = hindrance_to_drop(in_, vm_, node);
+    if (why != hindrance::none && why != hindrance::not_replaced)
+      return {make_reason(reason::POOL_MOVE_AWAITS_REPLICA)};
+    return {.status = make_reason(vm_.has_verifying() ? reason::POOL_MOVE_VERIFIES
+                                                      : reason::POOL_MOVE_IS_QUEUED),
+            .rebuilt_replica = node};
   }
 
   [[nodiscard]] node_id spare_node(bool must_be_live) const {
@@ -124,14 +171,15 @@ class live_move_planner {
     return needed <= 0 && spare_node(false);
   }
 
-  [[nodiscard]] node_id migration_target() const {
+  /// With `may_be_marked`, it includes the nodes whose replicas have yet to be rebuilt.
+  [[nodiscard]] node_id migration_target(bool may_be_marked = false) const {
     for (const auto& c : replicas()) {
       const node_id node{c.node()};
       const std::array location{c.node()};
       plan_options options;
       options.locations = location;
-      if (!is_marked(c) && is_open_to_vms(node) && can_migrate_live(in_, vm_, node) &&
-          fits(in_, vm_.spec(), node, options))
+      if (node != own_ && (may_be_marked || !is_marked(c)) && is_open_to_vms(node) &&
+          can_migrate_live(in_, vm_, node) && fits(in_, vm_.spec(), node, options))
         return node;
     }
     return spare_node(true);
@@ -174,7 +222,7 @@ reason live_move_obstacle(const inventory& in, const pb::Vm& vm) {
 }
 
 void show_pool_move(const inventory& in, const pb::Vm& vm, pb::Disk& disk) {
-  if (!has_unmoved_replica(disk)) return;
+  if (has_finished_moving(vm, disk)) return;
   const bool is_in_use = has_running_guest(vm) || vm.has_suspension();
   for (auto& c : *disk.mutable_copies())
     if (c.has_move() && is_in_use && !awaits_live_move(vm, node_id{c.node()}))

@@ -20,6 +20,7 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/faults/injected_replication_bugs.hpp"
+#include "runtime/state/core/in_place_move.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replica_gate.hpp"
@@ -410,11 +411,12 @@ node_id node_for_replica(const inventory& in, const pb::Vm& vm, const node_test&
   node_id best;
   std::tuple<fitness, std::int64_t, bool, bool, bool, std::int64_t> best_score;
   std::size_t candidates = 0;
+  const bool is_rebuilt = moves_in_place(vm) && lacks_redundancy(vm, vm.disks(0));
   for_each_in_turn(in, pinned ? pinned : begin, [&](const node_usage& n) {
     if (replica_on(vm, n.id) != nullptr || hindrance_to_add(in, vm, n.id) != hindrance::none ||
         (is_in_trash && n.info->trash_size() >= node_trash_max) ||
-        is_beyond_reach(in, vm, *n.info) || !find_objections(wanted, n, nullptr) ||
-        (is_excluded && is_excluded(n.id)))
+        (is_rebuilt && has_old_files(*n.info, vm)) || is_beyond_reach(in, vm, *n.info) ||
+        !find_objections(wanted, n, nullptr) || (is_excluded && is_excluded(n.id)))
       return true;
     const auto size = n.capacity.in_pool(pool);
     const auto free = size - std::min(size, n.allocated.in_pool(pool));
@@ -581,6 +583,10 @@ bool awaits_live_move(const pb::Vm& vm, node_id node) noexcept {
   return std::ranges::any_of(vm.disks(), [node](const pb::Disk& disk) {
     return moves_live(disk) && is_in_old_pool(disk, node);
   });
+}
+
+bool has_old_files(const pb::Node& node, const pb::Vm& vm) {
+  return std::ranges::any_of(vm.disks(), [&](auto& d) { return awaits_removal(node, d.id()); });
 }
 
 bool has_extra_replica(const pb::Vm& vm) noexcept {

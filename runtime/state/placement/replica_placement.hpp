@@ -81,6 +81,9 @@ struct patience {
                                       std::int64_t now_ms);
 /// Returns true if a live move (live_move.hpp) has yet to replace the replica on the node.
 [[nodiscard]] bool awaits_live_move(const pb::Vm& vm, node_id node) noexcept;
+/// Returns true if the node has yet to delete a former replica of the VM. A new replica would reuse
+/// those files, and so stay in their pool.
+[[nodiscard]] bool has_old_files(const pb::Node& node, const pb::Vm& vm);
 /// Returns true if the VM has more replicas than it is configured with.
 [[nodiscard]] bool has_extra_replica(const pb::Vm& vm) noexcept;
 

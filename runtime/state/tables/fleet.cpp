@@ -14,6 +14,7 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/state/core/damage.hpp"
+#include "runtime/state/core/in_place_move.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/migration_state.hpp"
 #include "runtime/state/core/stored_layout.hpp"
@@ -220,10 +221,10 @@ void fleet::put_vm(pb::Vm vm) {
   if (old && inventory_.level >= pci_layout_level) keep_pci_layout(*old, vm);
   // A source repeats its work after an interruption, so its earlier report must become invalid.
   if (vm.resync_node() != 0 && !has_idle_disks(vm)) vm.clear_resync_node();
-  for (auto& disk : *vm.mutable_disks()) {
-    forget_read_if_unneeded(disk, vm.spec().copies());
-    if (!has_unmoved_replica(disk)) disk.clear_live_move();
-  }
+  for (auto& disk : *vm.mutable_disks())
+    if (has_finished_moving(vm, disk)) disk.clear_live_move();
+  if (!moves_in_place(vm))  // which removes a replica although there is no surplus
+    for (auto& disk : *vm.mutable_disks()) forget_read_if_unneeded(disk, vm.spec().copies());
   if (vm.node() != 0) vm.clear_reserves_only_disks();
   if (vm.pid() == 0 || vm.node() == 0) vm.clear_reported_addresses();
   auto now = std::make_shared<const pb::Vm>(std::move(vm));

@@ -108,6 +108,20 @@ class Moves(Case):
         eventually("the old files are deleted", lambda: not list(self.ssd.glob("*/disks/*/data")))
         self.nodes.ok("pool", "remove", "ssd")
 
+    def test_three_replicas_on_three_hosts_are_rebuilt_in_place(self):
+        self.start()
+        self.create("--replicas", "3")
+        before = self.vm()["node"]
+        self.assertRegex(self.text("disk move db --pool ssd --live"), "(?s)needs a spare node.*--in-place")
+        moved = self.nodes.ok("disk", "move", "db", "--pool", "ssd", "--live", "--in-place", "--wait", timeout=SECONDS)
+        self.assertEqual([(c["state"], "move" in c) for c in moved["copies"]], [("sync", False)] * 3)
+        self.wait_for_writes()
+        self.assert_moved(3)
+        self.assertEqual(self.boots(), 1)
+        self.assertNotEqual(self.vm()["node"], before)
+        rebuilds = self.nodes.ok("event", "list", "--vm", "db", "--kind", "vm.disk_move_rebuilds")["events"]
+        self.assertEqual(len(rebuilds), 3)
+
     @full
     def test_all_disks_of_a_busy_linux_guest_keep_their_content(self):
         def guest(script):

@@ -19,12 +19,13 @@ def begin_move(s):
     disk = s.random.choice(before["disks"])
     (pool,) = set(POOLS) - {disk["copies"][0].get("move", {}).get("from", disk["pool"])}
     command = ("disk", "move", disk["name"] or s.slot.name, "--pool", pool, "--live", *s.slot.of_tenant)
+    if s.vm.replicas == 3:
+        command += ("--in-place",)
     has_bad_path = any(problem["kind"] in ("cluster.path_bad", "node.link_bad")
                        for problem in s.rig.read("problem", "list")["problems"])
     # storage.md: "It needs a spare node ... with a working path", and "The VM must be able to migrate live"
-    s.attempt(*command, must=[s.vm.replicas == 3 and "cannot move live"],
-              may=[(s.has_partner() or has_bad_path) and "needs a spare node",
-                   (s.vm.replicas == 1 or before["next_start"]) and "cannot migrate live"])
+    s.attempt(*command, may=[(s.has_partner() or has_bad_path) and "needs a spare node",
+                             (s.vm.replicas == 1 or before["next_start"]) and "cannot migrate live"])
     return command, before
 
 
@@ -43,11 +44,17 @@ def disk_move_live(s):
 
 
 def stage_of(vm, before):
-    """Counts the steps that have begun: a copy, its end, the migration, its end, and the second copy."""
+    """Counts the steps that have begun: a copy, its end, the migration, its end, and the second copy.
+
+    In place, they are the removal of each of two replicas, the migration, its end, and the last removal.
+    """
     old = checks.in_sync(before["disks"][0])
     copies = vm["disks"][0]["copies"]
     if not any(disk["live_move"] for disk in vm["disks"]):
         return 6
+    if len(old) == 3:
+        removed = 3 - min(sum("move" in copy for copy in disk["copies"]) for disk in vm["disks"] if disk["live_move"])
+        return 2 + removed if vm["node"] != before["node"] else removed + bool(vm["move_to"])
     if vm["node"] != before["node"]:
         return 5 if len(copies) > len(old) > 1 else 4
     if checks.in_sync(vm["disks"][0]) - old:
@@ -71,7 +78,11 @@ def lose_host_during_move(s, stage, role):
             raise Mismatch("a live move does not end", seen["disks"])
         time.sleep(0.005)
     new = {copy["node"] for copy in seen["disks"][0]["copies"]} - old
-    node = min({"target": new, "source": {before["node"]}, "other": old - {before["node"]}}[role] or old)
+    other = old - {before["node"]}
+    if len(old) == 3:  # the target is the host whose replica is being rebuilt, or was the first
+        new = old - checks.in_sync(seen["disks"][0]) - {before["node"]} or {min(other)}
+        other -= new
+    node = min({"target": new, "source": {before["node"]}, "other": other}[role] or old)
     s.rig.script.append(f"# the move is at stage {stage_of(seen, before)}")
     s.rig.cluster.node(node).end()
     s.rig.reconnect()

@@ -69,6 +69,10 @@ class Walk(unittest.TestCase):
         self.lose_hosts_during_moves(2)
 
     @full
+    def test_a_move_in_place_survives_the_loss_of_any_host_at_each_step(self):
+        self.lose_hosts_during_moves(3)
+
+    @full
     def test_the_state_that_a_rollback_keeps_has_the_good_version_of_a_damaged_block(self):
         moves = "create:web:1 snapshot_create:web:2 power_off:web:3 rot_before_copy:web:13".split()
         if failure := walk.run(lambda world: map(walk.Move.parse, moves)):

@@ -113,6 +113,7 @@ std::vector<std::string> commands_with(state::replica_effect effect, const world
       return {v->disks_size() == 2 ? "disk detach data" : "disk attach data v"};
     case reshape:
       if (w.moves) out = {"disk move v --pool a", "disk move v --pool a --live"};
+      if (w.in_place) out.back() += " --in-place";
       out.push_back(std::string{"disk set "} + (w.truths.size() == 1 ? "v" : "data") + " --size " +
                     std::to_string(2 * disk_bytes_of(v->spec())));
       return out;

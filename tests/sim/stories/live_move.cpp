@@ -56,7 +56,8 @@ void try_loss(world w, node_id lost, bool is_long) {
 }  // namespace
 
 bool advance_live_move(world& w, std::uint64_t steps) {
-  if (!w.command("disk move v --pool c --live")) throw failure("the move begins", w.summary());
+  if (!w.command(std::string{"disk move v --pool c --live"} + (w.in_place ? " --in-place" : "")))
+    throw failure("the move begins", w.summary());
   const auto before = w.progress;
   w.settle(true, before + steps);
   return w.progress >= before + steps;
@@ -65,7 +66,8 @@ bool advance_live_move(world& w, std::uint64_t steps) {
 void try_losses_during_move(const world& w) {
   const auto v = w.vm();
   const auto& replicas = v->disks(0).copies();
-  if (std::cmp_less(std::ranges::count_if(replicas, is_in_sync), v->spec().copies()))
+  if (std::cmp_less(std::ranges::count_if(replicas, is_in_sync),
+                    v->spec().copies() - (w.in_place ? 1 : 0)))
     throw failure("a move keeps the redundancy", w.summary());
   for (const auto& h : w.hosts) {
     const auto* own = replica_on(replicas, h.id);

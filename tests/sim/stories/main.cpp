@@ -17,9 +17,10 @@ namespace {
 
 constexpr const char* usage =
     "blixard-stories [--events N] [--replicas N] [--seeds K] [--mutant NAME] [--replay STORY]\n"
-    "                [--moves 1]\n"
+    "                [--moves 1|2]\n"
     "Tries all stories of up to N events (default 3), or K random ones of that length.\n"
-    "With --moves, the stories begin at each step of a live move between pools.\n"
+    "With --moves, the stories begin at each step of a live move between pools:\n"
+    "1 has a spare host, and 2 rebuilds three replicas in place.\n"
     "Exits with 1 if one breaks the rule, and prints it. --replay shows all that happens in it.\n"
     "--mutant injects a bug, and exits with 1 if no story finds it.\n";
 
@@ -50,6 +51,7 @@ std::map<std::string, setup> setups(std::uint64_t replicas) {
 
 /// As in "1x2 running, step 7 of a live move".
 constexpr std::string_view move_suffix = " of a live move";
+constexpr std::string_view in_place_suffix = " in place";
 
 class search {
  public:
@@ -66,7 +68,8 @@ class search {
     const world first{s, seen};
     for (std::uint64_t step = 0, last = UINT64_MAX; step < last && failures_ < failures_max_;
          ++step) {
-      const auto story = name + ", step " + std::to_string(step) + std::string{move_suffix};
+      const auto story = name + ", step " + std::to_string(step) + std::string{move_suffix} +
+                         std::string{s.in_place ? in_place_suffix : ""};
       passes(story, [&] {
         world w{first};
         if (!advance_live_move(w, step)) last = step;
@@ -106,6 +109,7 @@ class search {
       seen.is_verbose = in.eof();
       auto s = setups(0).at(name);
       s.moves = story.find(move_suffix) != std::string::npos;
+      s.in_place = story.contains(in_place_suffix);
       world w{s, seen};
       seen.is_verbose = true;
       w.note([&w] { return w.summary(); });
@@ -192,10 +196,11 @@ int run(const std::map<std::string, std::string>& options) {
   for (std::uint64_t seed = 1; seed <= value("--seeds"); ++seed)
     s.try_seed(seed, value("--events"));
   if (is_exhaustive)
-    for (const auto& [name, one] : setups(value("--replicas"))) {
+    for (auto [name, one] : setups(value("--replicas"))) {
+      one.in_place = value("--moves") == 2;
       if (value("--moves") == 0)
         s.try_all(name, one, value("--events"));
-      else if (one.runs)
+      else if (one.runs && (!one.in_place || one.replicas == 3))
         s.try_moves(name, one, value("--events"));
     }
   const bool has_failed = s.report() != 0;

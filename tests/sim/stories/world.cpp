@@ -43,7 +43,7 @@ std::string text_of(const pb::Disk& disk) {
   out << "\n  disk " << disk.name() << " " << disk.format() << " " << disk.has_rollback()
       << disk.has_former() << disk.has_origin() << disk.is_read() << disk.differs()
       << disk.base().empty() << (disk.differed_index() != 0) << disk.pool() << disk.has_live_move()
-      << disk.live_move().has_failure();
+      << disk.live_move().has_failure() << disk.live_move().in_place();
   for (const auto& c : disk.copies()) {
     const auto is_older = [&c](const auto& other) { return other.stamp() <= c.stamp(); };
     out << " n" << c.node() << ":" << pb::Disk::CopyState_Name(c.state()).substr(5) << ","
@@ -55,13 +55,25 @@ std::string text_of(const pb::Disk& disk) {
   return out.str();
 }
 
+/// Checks the removal of a replica in a cluster without a spare host.
+void require_two_replicas(const world& w, node_id dropped) {
+  const auto v = w.vm();
+  const auto is_usable = [&](const pb::Disk::Copy& c) {
+    return state::usability_of(*w.sm.inventory(), *v, node_id{c.node()}) == pb::Disk::USABLE;
+  };
+  if (v->spec().copies() == 3 && !w.sm.node(dropped)->removed() &&
+      std::ranges::count_if(v->disks(0).copies(), is_usable) < 2)
+    throw failure("a rebuild leaves two usable replicas", w.summary());
+}
+
 }  // namespace
 
-world::world(const setup& s, observer& o) : moves(s.moves), truths(s.disks), observer_(&o) {
+world::world(const setup& s, observer& o)
+    : moves(s.moves), in_place(s.in_place), truths(s.disks), observer_(&o) {
   const auto must = [this](const std::string& line) {
     if (!command(line)) throw failure("the setup works", line);
   };
-  for (std::uint64_t id = 1; id <= std::max(s.replicas + 1, 3U); ++id)
+  for (std::uint64_t id = 1; id <= std::max(s.replicas + (in_place ? 0 : 1), 3U); ++id)
     start_host(hosts.emplace_back(host{node_id{id}}));
   pb::Command level;
   level.mutable_cluster_level()->set_level(limits::level);
@@ -131,9 +143,12 @@ void world::note(const std::function<std::string()>& text) const {
 
 pb::Answer world::apply(pb::Command c) {
   c.set_time_ms(++now_ms);
+  const auto before = in_place && c.copy_place().drop() != 0 ? vm() : nullptr;
   auto out = sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal,
                        to_slice(principal::of_node(node_id{UINT64_MAX}).signs(c))});
   note([&] { return "    " + c.ShortDebugString().substr(0, 300) + " " + out.answer->message(); });
+  if (before && vm()->disks(0).copies_size() < before->disks(0).copies_size())
+    require_two_replicas(*this, node_id{c.copy_place().drop()});
   if (out.answer->error() == 0) {
     ++progress;
     observer_->effects.insert(state::rule_of_command(c.op_case())->effect);

@@ -26,7 +26,8 @@ struct setup {
   std::size_t disks = 1;
   bool runs = true;
   bool is_verified = false;
-  bool moves = false;  // the hosts have a pool to move to, and can migrate live
+  bool moves = false;     // the hosts have a pool to move to, and can migrate live
+  bool in_place = false;  // with `moves`: there is no spare host
 };
 
 /// The pools of the VM's own disk and of "data", and the one to which the former may move.
@@ -112,6 +113,7 @@ class world {
   std::vector<host> hosts;
   std::optional<guard> running;
   const bool moves;
+  const bool in_place;
   std::vector<std::size_t> pools;  // those that the hosts have
   bool is_guest_paused = false;    // for a live migration; it continues under the next guard
   int boots = 0;

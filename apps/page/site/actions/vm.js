@@ -107,7 +107,7 @@ const LIVE_MOVE_COST = 'A live move copies all disks of the VM over the network 
   'which closes its connections through NAT. Otherwise the disk moves when the VM stops or restarts.';
 
 export const moveLive = (vm, disk) => vmForm({ ...vm, name: disk.name || vm.name }, 'disk move', 'Move live', 'disk',
-  { values: { pool: disk.pool, live: true }, first: ['pool', 'live'], text: LIVE_MOVE_COST });
+  { values: { pool: disk.pool, live: true }, first: ['pool', 'live', 'in_place'], text: LIVE_MOVE_COST });
 
 /** Returns the actions for a disk of `vm`, or for a detached disk if `vm` is null. */
 export function diskActions(vm, disk) {
@@ -117,7 +117,7 @@ export function diskActions(vm, disk) {
   return [
     item('Resize or limit', 'disk set', { show: 'disk show' }),
     item('Move to another pool', 'disk move',
-      vm ? { first: ['pool', 'live'], text: LIVE_MOVE_COST } : { without: ['tenant', 'live'] }),
+      vm ? { first: ['pool', 'live', 'in_place'], text: LIVE_MOVE_COST } : { without: ['tenant', 'live', 'in_place'] }),
     ...vm ? [item('Verify replicas', 'disk verify'), item('Detach', 'disk detach')] : [
       item('Attach to a VM', 'disk attach'),
       item('Delete', 'disk delete', { danger: true, text: 'The disk and its data are deleted permanently.' }),

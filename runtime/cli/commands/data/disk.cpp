@@ -64,6 +64,9 @@ constexpr std::array move_disk_flags{
     flag_spec{
         .name = "--live",
         .help = "keep the VM running: copy all its disks to a spare node, and migrate it live"},
+    flag_spec{.name = "--in-place",
+              .help = "with --live and no spare node: rebuild each of three replicas on its own "
+                      "node, so that only two are in sync meanwhile"},
     tenant};
 constexpr std::array create_disk_flags{
     size, pool_flag("storage pool for the disk", "default"),
@@ -189,6 +192,8 @@ result disk_move(const invocation& i, const request_context& c) {
   pb::Command command;
   auto& move = *command.mutable_disk_move();
   move.set_live(i.has("--live"));
+  move.set_in_place(i.has("--in-place"));
+  if (move.in_place() && !move.live()) return refuse("--in-place needs --live");
   const auto ok = fill_disk_name(i, move).and_then([&] { return fill_pool(i, move); });
   if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
@@ -213,7 +218,10 @@ class live_disk_move final : public procedure {
                     " migrates live to another node, which closes its connections through NAT. All "
                     "its disks (" +
                     format_size(named.disk().live_move().vm_bytes()) +
-                    ") cross the network once for each replica. Snapshots stay in the old pool.";
+                    ") cross the network once for each replica. Snapshots stay in the old pool." +
+                    (named.disk().live_move().in_place()
+                         ? " Without a spare node, only two replicas are in sync at times."
+                         : "");
     return step;
   }
 
@@ -383,7 +391,8 @@ std::string pending_growth_text(const pb::NamedDisk& disk) {
 /// Says what a move to another pool waits for, or why it has failed.
 std::string pending_move_text(const pb::NamedDisk& disk, const node_names& names) {
   const auto& live = disk.disk().live_move();
-  if (moves_live(disk.disk())) return "moving live: " + printable(live.status()) + "\n";
+  if (disk.disk().has_live_move() && !live.has_failure())
+    return "moving live: " + printable(live.status()) + "\n";
   std::string out = live.has_failure() ? printable(live.status()) + "\n" : "";
   bool awaits_restart = false;
   for (const auto& c : disk.disk().copies()) {

@@ -10,6 +10,7 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/state/core/in_place_move.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -269,21 +270,31 @@ void pool_commands::remove(const pb::PoolRemove& request, pb::Answer& answer) {
 }
 
 /// Makes the pending move of a disk of the VM a live one, or refuses that.
-bool begin_live_move(const inventory& in, pb::Vm& vm, pb::Disk& disk, pb::Answer& answer) {
+bool begin_live_move(const inventory& in, pb::Vm& vm, pb::Disk& disk, bool in_place,
+                     pb::Answer& answer) {
   const bool is_unused = vm.desired() == pb::DESIRED_STOPPED && !vm.has_suspension();
-  if (is_unused || !has_unmoved_replica(disk) || moves_live(disk)) return true;
-  disk.mutable_live_move()->Clear();
+  if (is_unused || !has_unmoved_replica(disk)) return true;
+  const bool has_begun = moves_live(disk);
+  if (!has_begun) disk.mutable_live_move()->Clear();
+  if (in_place && in.level >= in_place_move_level) disk.mutable_live_move()->set_in_place(true);
+  if (has_begun) return true;
   update_pools_in_spec(vm);
   const auto why = live_move_obstacle(in, vm);
   if (why.code() == reason::NOTHING) return true;
-  return refuse_pool(
-      answer, why.code() == reason::POOL_MOVE_LACKS_NODE ? errc::unplaceable : errc::invalid_state,
-      "the disk cannot move live, because " + vm_label(vm) + " " +
-          describe::sentence_for(why, limits::level, names_of(in)),
-      "without --live, it moves during `vm restart " + vm.spec().name() + "`" +
-          (is_replicated(vm) ? ""
-                             : "; after `vm set " + vm.spec().name() +
-                                   " --track-changes` and that restart, it can move live"));
+  const bool lacks_node = why.code() == reason::POOL_MOVE_LACKS_NODE;
+  auto hint = "without --live, it moves during `vm restart " + vm.spec().name() + "`";
+  if (!is_replicated(vm))
+    hint += "; after `vm set " + vm.spec().name() +
+            " --track-changes` and that restart, it can move live";
+  else if (lacks_node && vm.spec().copies() >= in_place_replicas_min && !moves_in_place(vm))
+    hint += std::string{"; --in-place rebuilds one replica at a time, while the two others stay"} +
+            (in.level < in_place_move_level ? ", once all nodes are updated" : "");
+  else if (lacks_node && in_place && !moves_in_place(vm))
+    hint += "; --in-place needs three replicas";
+  return refuse_pool(answer, lacks_node ? errc::unplaceable : errc::invalid_state,
+                     "the disk cannot move live, because " + vm_label(vm) + " " +
+                         describe::sentence_for(why, limits::level, names_of(in)),
+                     std::move(hint));
 }
 
 void pool_commands::move(const pb::DiskMove& request, pb::Answer& answer) {
@@ -325,9 +336,12 @@ void pool_commands::move(const pb::DiskMove& request, pb::Answer& answer) {
   for (auto& one : *next.mutable_disks())
     if (one.pool() != pool && (one.id() == disk.id() || (is_system_disk && is_firmware(one))))
       set_pool_of(one, pool);
-  if (is_live && !begin_live_move(vms_and_nodes.inventory(), next, moved, answer)) return;
+  if (is_live &&
+      !begin_live_move(vms_and_nodes.inventory(), next, moved, request.in_place(), answer))
+    return;
   answered.mutable_disk()->clear_live_move();
-  if (moves_live(moved)) answered.mutable_disk()->mutable_live_move();
+  if (moves_live(moved))
+    answered.mutable_disk()->mutable_live_move()->set_in_place(moves_in_place(next, moved));
   record_disk_change(*this, next, index);
   vms_and_nodes.put_vm(std::move(next));
 }

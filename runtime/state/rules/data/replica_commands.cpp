@@ -11,12 +11,14 @@
 #include "messages/domain/removals.hpp"
 #include "messages/domain/verification.hpp"
 #include "runtime/state/core/damage.hpp"
+#include "runtime/state/core/in_place_move.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/live_move.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
@@ -84,6 +86,8 @@ class replica_commands : command_context {
   [[nodiscard]] bool mark_all_replicas_uncertain(const pb::Vm& old, const pb::CopiesChange& change,
                                                  pb::Vm& vm) const;
   void delete_replica_files(const pb::Vm& vm, node_id node);
+  [[nodiscard]] bool is_rebuilt_in_place(const pb::Vm& vm, node_id dropped) const;
+  void announce_finished_moves(pb::Vm& vm) const;
   [[nodiscard]] vm_ptr find(std::uint64_t id, const std::string& deleted) const;
   void store(pb::Vm vm, const std::string& deleted, pb::Answer& answer);
   [[nodiscard]] bool is_in_trash(const std::string& deleted) const {
@@ -191,7 +195,20 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
     emit_observation(next, now(), std::move(event));
   // A cold migration can proceed: a new generation makes the source node stop the VM.
   if (!is_leaving(*old) && is_leaving(next)) next.set_generation(old->generation() + 1);
+  if (moves_in_place(next)) announce_finished_moves(next);
   store(std::move(next), change.deleted(), answer);
+}
+
+void replica_commands::announce_finished_moves(pb::Vm& vm) const {
+  for (const auto& disk : vm.disks())
+    if (disk.has_live_move() && has_finished_moving(vm, disk))
+      emit_event(vm, now(), make_reason(reason::POOL_MOVE_DONE, {}, {shown_pool(disk.pool())}));
+}
+
+/// Otherwise a replica goes only if it is surplus, or if its node has left the cluster.
+bool replica_commands::is_rebuilt_in_place(const pb::Vm& vm, node_id dropped) const {
+  const auto node = vms_and_nodes.node(dropped);
+  return node && node->state() != pb::NODE_LEFT && moves_in_place(vm) && !has_extra_replica(vm);
 }
 
 /// Asks the node to delete a dropped replica. Another replica has all of the data.
@@ -227,7 +244,12 @@ void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
     verify_before_drop(*this, next);
     return store(std::move(next), request.deleted(), answer);
   }
-  if (const node_id dropped{request.drop()}; dropped && level() >= damage_level) {
+  const node_id dropped{request.drop()};
+  const bool is_rebuilt = is_rebuilt_in_place(next, dropped);
+  // Another replica may have become unusable since the request was made.
+  if (is_rebuilt && next_live_move_step(vms_and_nodes.inventory(), next).rebuilt_replica != dropped)
+    return refuse(answer, errc::conflict, "the replica cannot be rebuilt now");
+  if (dropped && level() >= damage_level) {
     bool must_read = false;
     for (auto& disk : *next.mutable_disks())
       must_read = forget_read_if_void(disk, next.verified(), request.drop(), time_ms) || must_read;
@@ -244,17 +266,17 @@ void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
   }
   if (const auto done = place_replica(next, request, time_ms, vms_and_nodes.inventory()); !done)
     return refuse(answer, done.error().code, done.error().message);
-  add_replicas(vms_and_nodes.inventory(), next, time_ms);
+  if (is_rebuilt)
+    emit_event(next, now(), make_reason(reason::POOL_MOVE_REBUILDS, {dropped.value()}));
+  else
+    add_replicas(vms_and_nodes.inventory(), next, time_ms);
   pb::Vm needed = next;  // the work directory of a VM in the trash must still be deleted
   if (is_in_trash(request.deleted())) needed.set_uuid(next.disks(0).id());
   for (const auto& replica : next.disks(0).copies())
     if (replica_on(*old, node_id{replica.node()}) == nullptr)
       withdraw_removals(vms_and_nodes, needed, node_id{replica.node()});
-  if (request.drop() != 0 && replica_on(next, node_id{request.drop()}) == nullptr)
-    delete_replica_files(next, node_id{request.drop()});
-  for (const auto& disk : next.disks())
-    if (disk.has_live_move() && !has_unmoved_replica(disk))
-      emit_event(next, now(), make_reason(reason::POOL_MOVE_DONE, {}, {shown_pool(disk.pool())}));
+  if (dropped && replica_on(next, dropped) == nullptr) delete_replica_files(next, dropped);
+  announce_finished_moves(next);
   store(std::move(next), request.deleted(), answer);
 }
 

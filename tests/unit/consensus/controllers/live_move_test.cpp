@@ -69,7 +69,7 @@ struct live_pool_move : modelled_hosts {
     EXPECT_TRUE(run_until([this] {
       finish_verification();
       delete_old_files();
-      return !has_unmoved_replica(disk());
+      return !has_unmoved_replica(disk()) && !disk().live_move().in_place();
     })) << status();
     EXPECT_FALSE(disk().has_live_move());
     EXPECT_EQ(boots["db"], 1);
@@ -110,6 +110,97 @@ TEST_F(live_pool_move, an_old_replica_is_compared_and_then_deleted_before_its_no
   EXPECT_THAT(status(), HasSubstr("to delete its old replica"));
   EXPECT_EQ(move(), "") << "repeating the command only follows the move";
   expect_to_finish();
+}
+
+constexpr const char* in_place = "pool: 'ssd' live: true in_place: true";
+
+TEST_F(live_pool_move, in_place_rebuilds_one_of_three_replicas_at_a_time_under_changing_leaders) {
+  begin_with(3, "copies: 3");
+  EXPECT_THAT(move(), HasSubstr("--in-place rebuilds one replica at a time"));
+  replicas_created = 0;
+  ASSERT_EQ(move("db", in_place), "");
+  int verifications = 0;
+  ASSERT_TRUE(run_until([&] {
+    leader.emplace();
+    verifications += f.vm("db").has_verifying() ? 1 : 0;
+    finish_verification();
+    delete_old_files();
+    EXPECT_GE(std::ranges::count_if(disk().copies(), is_in_sync), 2);
+    return !disk().has_live_move();
+  })) << status();
+  EXPECT_EQ(std::ranges::count_if(disk().copies(), is_in_sync), 3);
+  expect_to_finish();
+  EXPECT_EQ(replicas_created, 3);
+  EXPECT_EQ(verifications, 3);
+  EXPECT_EQ(f.vm("db").events().rbegin()->text(), "its disk has moved to pool 'ssd'");
+}
+
+TEST_F(live_pool_move, in_place_adds_a_replica_only_when_its_node_has_deleted_the_old_files) {
+  begin_with(3, "copies: 3");
+  ASSERT_EQ(move("db", in_place), "");
+  run_for(60);
+  EXPECT_THAT(status(), HasSubstr("comparing the replicas"));
+  EXPECT_EQ(replicas_of("db").size(), 3U);
+  finish_verification();
+  run_for(60);
+  EXPECT_THAT(status(), HasSubstr("to delete its old replica"));
+  EXPECT_EQ(replicas_of("db").size(), 2U);
+  expect_to_finish();
+}
+
+TEST_F(live_pool_move, in_place_checks_the_other_replicas_again_when_the_removal_is_applied) {
+  begin_with(3, "copies: 3");
+  ASSERT_EQ(move("db", in_place), "");
+  run_for(10);
+  finish_verification();
+  pb::Command delayed;
+  propose = [&](const pb::Command& c) { delayed = c; };
+  ASSERT_TRUE(run_until([&] { return delayed.copy_place().drop() != 0; }));
+  take_down(5 - delayed.copy_place().drop(), 5);
+  EXPECT_EQ(code_of(f.run(delayed)), errc::conflict);
+  EXPECT_THAT(replicas_of("db"), ElementsAre(1, 2, 3));
+  propose = [this](const pb::Command& c) { f.run(c); };
+  expect_to_finish();
+}
+
+TEST_F(live_pool_move, in_place_deletes_no_replica_that_its_node_could_not_rebuild) {
+  begin_with(3, "copies: 3");
+  run_text("node_cordon { cordon: true node: 3 }");
+  EXPECT_THAT(move("db", in_place), HasSubstr("node 3 to be ready and uncordoned"));
+  run_text("node_cordon { node: 3 }");
+  ASSERT_EQ(move("db", in_place), "");
+  for (const std::uint64_t node : {2U, 3U}) report_ssd(node, "it is not mounted");
+  run_for(60);
+  EXPECT_THAT(status(), HasSubstr("room in its pools"));
+  EXPECT_THAT(replicas_of("db"), ElementsAre(1, 2, 3));
+  for (const std::uint64_t node : {2U, 3U}) report_ssd(node);
+  expect_to_finish();
+}
+
+TEST_F(live_pool_move, in_place_prefers_a_spare_node) {
+  begin_with(4, "copies: 3");
+  ASSERT_EQ(move("db", in_place), "");
+  ASSERT_TRUE(run_until([this] {
+    finish_verification();
+    delete_old_files();
+    EXPECT_GE(std::ranges::count_if(disk().copies(), is_in_sync), 3);
+    return !disk().has_live_move();
+  }));
+}
+
+TEST_F(live_pool_move, in_place_is_refused_for_two_replicas) {
+  begin_with(2);
+  EXPECT_THAT(move("db", in_place), HasSubstr("--in-place needs three replicas"));
+}
+
+TEST_F(live_pool_move, in_place_rebuilds_the_replicas_of_only_a_few_vms_at_a_time) {
+  begin_with(3, "copies: 3");
+  const std::vector<std::string> names{"a", "b", "c", "e", "f", "g"};
+  for (const auto& name : names) create_with_disk(name, 1, "backend: BACKEND_QEMU copies: 3");
+  for (const auto& name : names) ASSERT_EQ(move(name, in_place), "");
+  run_for(10);
+  EXPECT_EQ(std::ranges::count_if(names, [this](auto& name) { return f.vm(name).has_verifying(); }),
+            std::ptrdiff_t{consensus::replica_controller::relocations_max});
 }
 
 TEST_F(live_pool_move, is_refused_with_the_reason_and_changes_nothing) {
