@@ -70,6 +70,11 @@ func (r *objectResource) checkDeletion(ctx context.Context, o object) error {
 				"%s is protected, so it cannot be deleted or replaced", r.label(o))
 		}
 	}
+	if r.Noun == "vm" { // such as a suspended one with a named disk, whatever delete_data says
+		if err := r.tryDeletion(ctx, o, "now"); err != nil {
+			return err
+		}
+	}
 	const loss = "deleting %s would destroy its data, because %s"
 	switch {
 	case o["delete_data"] == true:
@@ -81,9 +86,7 @@ func (r *objectResource) checkDeletion(ctx context.Context, o object) error {
 		}
 		return refusal(deleteDataHint, loss, r.label(o), "the cluster does not know its URL")
 	case r.Noun == "vm":
-		if err := r.tryDeletion(ctx, o, "now"); err != nil {
-			return err
-		} else if err = r.tryDeletion(ctx, o, "trash_only"); codeOf(err) != "invalid_state" { // the only new reason to refuse
+		if err := r.tryDeletion(ctx, o, "trash_only"); codeOf(err) != "invalid_state" { // the only new reason to refuse
 			return err
 		}
 		return refusal(deleteDataHint, loss, r.label(o), "the trash is off or short of room")

@@ -118,7 +118,8 @@ def apply_service_and_prune(s):
     vms, rest = {s.slot.name: declaration(s)}, {"quotas": {s.slot.key: {"vms": 9}}}
     service = {"select": f"service={s.slot.key}", "publish": "18080:80"}
     apply(s, {"vms": vms, "services": {"front": service}, **rest}, may=["has no firewall or services"])
-    keeps_vm = s.random.random() < 0.5
+    # create-vms.md: "the deletion is therefore refused, also in a stack"
+    keeps_vm = s.random.random() < 0.5 or (s.vm.state == "suspended" and bool(s.vm.attached))
     apply(s, {"vms": vms if keeps_vm else {}, **rest}, "--prune")
     s.rig.ok("quota", "delete", s.slot.key)
     if not keeps_vm:

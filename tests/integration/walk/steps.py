@@ -55,7 +55,11 @@ def create_stopped(s):
 
 
 def delete_vm(s, *flags):
-    s.act("vm delete", *flags, *s.random.choice(((), ("--force",))))
+    flags += s.random.choice(((), ("--force",)))
+    # create-vms.md: "If its guest would have been shut down first, the deletion is therefore refused"
+    loses_writes = s.vm and s.vm.state == "suspended" and "--force" not in flags and (
+        s.vm.attached or "--keep-disk" in flags)
+    s.act("vm delete", *flags, must=[loses_writes and "in its saved memory"])
     return forget_vm(s, s.slot)
 
 
@@ -675,7 +679,7 @@ def delete_everything(s):
     if s.world.has_standby:
         delete_standby(s)
     for slot in list(s.world.vms):
-        s.rig.ok("vm", "delete", *slot.words, "--now")
+        s.rig.ok("vm", "delete", *slot.words, "--now", *["--force"] * (s.world.vms[slot].state == "suspended"))
         forget_vm(s, slot)
     s.settle()
     for vm in s.rig.read("trash", "list")["vms"]:

@@ -214,6 +214,14 @@ vm_ptr apply_action_to_saved_memory(const command_context& w, const vm_ptr& vm,
   return nullptr;
 }
 
+void refuse_to_discard_caches(const pb::Vm& vm, pb::Answer& answer) {
+  refuse_suspension_action(
+      vm, "is suspended, and a disk that outlives it lacks the writes that are in its saved memory",
+      "run " + suspension_hint_command(vm, "resume") + " first, so that the guest can shut down; " +
+          suspension_hint_command(vm, "stop", "--force") + " gives those writes up",
+      answer);
+}
+
 vm_ptr with_memory_report(const command_context& w, const vm_ptr& vm,
                           const pb::VmReport::One& report) {
   const auto step = report.memory().step();

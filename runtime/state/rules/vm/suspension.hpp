@@ -44,4 +44,7 @@ void lose_memory(pb::Vm& vm, const moment& now, const describe::reason& cause = 
 /// started it.
 [[nodiscard]] pb::Task suspension_task_of(const pb::Vm& vm);
 
+/// Refuses to delete a suspended VM whose guest would have been shut down first if it ran.
+void refuse_to_discard_caches(const pb::Vm& vm, pb::Answer& answer);
+
 }  // namespace blixard::state

@@ -9,6 +9,7 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_stops.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/describe/annotate.hpp"
@@ -494,6 +495,10 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
     for (auto& disk : *next.mutable_disks())
       disk.set_leaving(!disk.name().empty() && !is_firmware(disk) &&
                        !is_unused_image_disk(*this, *vm, disk));
+  // The caller has discarded the memory, but only in its copy of the VM.
+  if (level() >= kept_memory_level && shuts_down_before_deletion(next) &&
+      vms_and_nodes.vm(vm_id{vm->id()})->has_suspension())
+    return refuse_to_discard_caches(*vm, answer);
   if (how.now()) next.clear_trashing();
   if (!is_deleting(*vm) && !vm->has_test()) decide_trashing(*this, how, next);
   enter_phase(next, now(), pb::PHASE_DELETING);

@@ -109,6 +109,7 @@ bool is_refused_for_other_reasons(operation what, const pb::Answer& answer) {
     return answer.message().find(text) != std::string::npos;
   };
   return (what == operation::run_backup && has("no policy backs up")) ||
+         (what == operation::remove && has("writes that are in its saved memory")) ||
          (what == operation::restore_snapshot && has("does not contain disk 'data'")) ||
          ((what == operation::set_hardware || what == operation::new_tpm) &&
           has("may still be paused on a node that is down"));

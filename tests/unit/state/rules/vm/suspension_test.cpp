@@ -81,6 +81,28 @@ TEST_F(suspension, a_suspended_vm_keeps_its_allocation_and_resumes_the_same_run)
   EXPECT_THAT(history(), Contains("resumed with its saved memory"));
 }
 
+TEST_F(suspension, a_deletion_that_keeps_a_disk_discards_the_memory_only_by_force) {
+  if (testing::tested_level() < kept_memory_level)
+    GTEST_SKIP() << "requires a higher feature level";
+  suspend();
+  const auto before = db().SerializeAsString();
+  const std::string deletion = "vm_action { name: 'db' action: VM_DELETE keep_disks: true";
+  const auto refused = run_text(deletion + " }");
+  EXPECT_EQ(code_of(refused), errc::invalid_state);
+  EXPECT_THAT(refused.hint(), HasSubstr("`vm resume db`"));
+  EXPECT_TRUE(db().SerializeAsString() == before);
+  EXPECT_THAT(f.ask(from_text<pb::Query>("event_list {}")).DebugString(),
+              Not(HasSubstr("discard")));
+  EXPECT_EQ(run_text(deletion + " force: true }").message(), "");
+  EXPECT_FALSE(db().has_suspension());
+}
+
+TEST_F(suspension, a_deletion_that_keeps_no_disk_discards_the_memory) {
+  suspend();
+  EXPECT_EQ(f.act("db", pb::VM_DELETE).message(), "");
+  EXPECT_FALSE(db().has_suspension());
+}
+
 TEST_F(suspension, only_a_running_qemu_vm_can_be_suspended) {
   auto one = f.vm_report_for("db", pb::PHASE_RUNNING);
   one.set_backend(pb::BACKEND_PROCESS);
