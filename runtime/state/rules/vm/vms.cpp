@@ -478,7 +478,12 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
   const bool escalates = force != vm->force_stop() || (how.now() && vm->has_trashing());
   if (is_deleting(*vm) && how.keep_disks() && !vm->keep_disks())
     return refuse_in_vm_state(*vm, "is being deleted with its disks", answer);
-  if (how.keep_disks() && !vm->disks().empty() && !check_supports_disks(*vm, answer)) return;
+  if (how.keep_disks() && !vm->disks().empty() && !check_supports_disks(*vm, answer)) {
+    if (level() >= codes_level)
+      refuse_in_vm_state(*vm, "is a process, whose files cannot be kept as a disk", answer,
+                         "without --keep-disk, they go to the trash with it");
+    return;
+  }
   if (is_deleting(*vm) && !escalates) return show_vm(*vm, answer);
   const bool attached_stay = level() >= keep_attached_disks_level;
   for (const auto& disk : vm->disks())
