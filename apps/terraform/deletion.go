@@ -7,10 +7,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -150,13 +148,7 @@ func (r *objectResource) deleteVM(ctx context.Context, vm object) error {
 	return nil
 }
 
-// isTrashInTheWay has to read the hint, because the code is the same for any lack of room.
-func isTrashInTheWay(err error) bool {
-	refused, ok := errors.AsType[*apiError](err)
-	return ok && refused.Code == "unplaceable" && strings.Contains(refused.Hint, "trash delete")
-}
-
-// withRoom repeats a request that fails only for the space of the trash. Each time, it purges one
+// withRoom repeats a request that finds no room, which the trash may have. Each time, it purges one
 // expendable VM, and first the one that has the name of the new VM.
 func (r *objectResource) withRoom(ctx context.Context, o object, request func() error) error {
 	candidates := []objectID{idOf(o)}
@@ -167,7 +159,7 @@ func (r *objectResource) withRoom(ctx context.Context, o object, request func() 
 	}
 	err := request()
 	for _, vm := range candidates {
-		if !isTrashInTheWay(err) {
+		if codeOf(err) != "unplaceable" {
 			break
 		}
 		if id, ok := r.disks.expendable.LoadAndDelete(vm); ok {
