@@ -6,11 +6,13 @@
 #include <functional>
 #include <vector>
 
+#include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 
 namespace blixard {
 
-inline constexpr int saved_sets_max = 32;  // per replica
+inline constexpr int saved_sets_max = 32;                      // per replica
+inline constexpr std::uint64_t saved_max_bytes = limits::GiB;  // likewise
 inline constexpr std::int64_t saved_blocks_expire_ms = std::int64_t{30} * 86'400'000;
 
 /// Returns the sets that `disk undo` can use, the newest first.

@@ -66,14 +66,18 @@ tl::expected<void, error> write_set_into(const std::string& path, int to) {
 
 }  // namespace
 
-/// The count needs no free space, so a full file system is reported too.
-void save_block(const std::string& directory, std::uint64_t offset, std::span<const std::byte> old,
+bool save_block(const std::string& directory, std::uint64_t offset, std::span<const std::byte> old,
                 std::uint64_t max_bytes) {
-  const auto unsaved = open_or_create(directory, unsaved_name);
+  (void)open_or_create(directory, unsaved_name);  // see expire_saved_blocks()
   const auto set = open_set(directory, {offset, offset + old.size()}, max_bytes);
-  if (!set || !write_at(set.get(), offset, old, {}) || !sync_data(set.get(), {}) ||
-      !sync_path(directory))
-    std::ignore = ::ftruncate(unsaved.get(), ::lseek(unsaved.get(), 0, SEEK_END) + 1);
+  return set && write_at(set.get(), offset, old, {}) && sync_data(set.get(), {}) &&
+         sync_path(directory);
+}
+
+/// The count needs no free space, so a full file system is reported too.
+void count_unsaved_block(const std::string& directory) {
+  const auto unsaved = open_or_create(directory, unsaved_name);
+  std::ignore = ::ftruncate(unsaved.get(), ::lseek(unsaved.get(), 0, SEEK_END) + 1);
 }
 
 bool is_for_saved_blocks(const std::string& file_name) { return file_name.starts_with(set_prefix); }

@@ -14,16 +14,17 @@
 #include <tl/expected.hpp>
 #include <vector>
 
+#include "messages/domain/saved_blocks.hpp"
 #include "messages/errc.hpp"
-#include "messages/limits.hpp"
 
 namespace blixard::disks {
 
-inline constexpr std::uint64_t saved_max_bytes = 1'024 * limits::MiB;
-
-/// Saves a block durably, or counts it as unsaved. Only the replica's writer may call this.
-void save_block(const std::string& directory, std::uint64_t offset, std::span<const std::byte> old,
+/// Saves a block durably. Returns false at the limits, or if that fails. Only the replica's writer
+/// may call these two.
+bool save_block(const std::string& directory, std::uint64_t offset, std::span<const std::byte> old,
                 std::uint64_t max_bytes = saved_max_bytes);
+/// Records that a block is overwritten although it was not saved.
+void count_unsaved_block(const std::string& directory);
 
 /// A set, or the count of the unsaved blocks.
 struct saved_set {

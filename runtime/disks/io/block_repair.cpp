@@ -37,7 +37,12 @@ tl::expected<bool, error> repair_block(const repair_target& to, std::uint64_t of
   if (!may_repair(fix, stored, has, block_sum_of(data))) return false;
   const bool replaces_all = fix.damaged != replication::unreadable_sum || stored.required() != 0;
   if (replaces_all && !std::ranges::equal(content, data)) {
-    save_block(to.directory, offset, content);
+    if (!save_block(to.directory, offset, content)) {
+      // A resynchronisation must go on, or the disk would stay without its redundancy.
+      const bool is_proven = stored.required() != 0 && stored.required() != has;
+      if (!is_proven && fix.damaged != replication::any_content) return false;
+      count_unsaved_block(to.directory);
+    }
     std::ranges::copy(data, content.begin());
   } else if (is_readable && fix.damaged != replication::unreadable_sum) {
     return true;

@@ -21,7 +21,8 @@ struct repair_target {
 };
 
 /// Makes the range at `offset` equal to `data`, durably, and returns true. Returns false and
-/// changes nothing unless replication::may_repair() allows it. No other write
+/// changes nothing unless replication::may_repair() allows it, or if a version that may be the good
+/// one cannot be saved. No other write
 /// may be in flight. The file keeps its modification time, because a suspended guest is not resumed
 /// if that has changed. Errors: those of a write.
 [[nodiscard]] tl::expected<bool, error> repair_block(const repair_target& to, std::uint64_t offset,

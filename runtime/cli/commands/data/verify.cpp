@@ -2,12 +2,15 @@
 // result.
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "messages/domain/saved_blocks.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
@@ -105,17 +108,32 @@ std::string verify_progress_text(const pb::NamedDisk& disk) {
   return std::to_string(disk.verifying().percent()) + " %";
 }
 
+/// Explains why a repair leaves blocks alone, if a node has no room to save them.
+std::string saving_limit_hint(const pb::Disk& disk, const node_names& names) {
+  constexpr std::uint64_t block_bytes = 64 * limits::KiB;
+  std::map<std::uint64_t, std::pair<int, std::uint64_t>> used;  // sets and bytes, by node
+  for (const auto* set : saved_sets_of(disk))
+    if (auto& [sets, bytes] = used[set->node()];
+        ++sets == saved_sets_max || (bytes += set->blocks() * block_bytes) >= saved_max_bytes)
+      return "node " + names.of(set->node()) +
+             " cannot save more blocks, so it overwrites only proven damage until you delete "
+             "disks/" +
+             uuid_text(disk.id()) + "/overwritten.* in its data directory; ";
+  return {};
+}
+
 std::string repair_hint(const pb::NamedDisk& disk, const node_names& names) {
   const auto tenant = tenant_of_disk(disk);
   const auto prefix = tenant == default_tenant ? "" : tenant + "/";
   const describe::namer namer = [&names](std::uint64_t node) { return names.of(node); };
   const auto& found = disk.verified();
   const bool has_guest = !disk.vm().empty() && (disk.open() || found.judged().need_stop() != 0);
-  auto out = describe::advice_sentence(
-      describe::repair_advice(
-          {disk.disk(), found, prefix + disk.disk().name(), has_guest ? prefix + disk.vm() : ""},
-          namer),
-      namer);
+  auto out = saving_limit_hint(disk.disk(), names) +
+             describe::advice_sentence(
+                 describe::repair_advice({disk.disk(), found, prefix + disk.disk().name(),
+                                          has_guest ? prefix + disk.vm() : ""},
+                                         namer),
+                 namer);
   const auto is_undecided = [](const auto& c) { return c.differing() > c.damaged() + c.intact(); };
   if (found.judged().need_choice() + found.judged().need_stop() != 0 ||
       std::ranges::none_of(found.copies(), is_undecided))

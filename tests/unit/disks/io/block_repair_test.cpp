@@ -106,7 +106,7 @@ TEST_F(repairable_replica, a_range_is_repaired_only_if_it_still_has_the_damaged_
   EXPECT_TRUE(second_range_in("overwritten.1") == range_of('x'));
 }
 
-TEST_F(repairable_replica, what_cannot_be_saved_is_counted_and_blocks_nothing) {
+TEST_F(repairable_replica, what_cannot_be_saved_stops_only_a_repair_without_proof) {
   ASSERT_TRUE(file.write(range_bytes, bytes_in(range_of('0'))));
   for (int set = 1; set <= saved_sets_max; ++set) {
     ASSERT_EQ(repair(static_cast<char>('0' + set), replication::any_content), true);
@@ -114,7 +114,18 @@ TEST_F(repairable_replica, what_cannot_be_saved_is_counted_and_blocks_nothing) {
   }
   EXPECT_EQ(repair('z', replication::any_content), true);
   EXPECT_EQ(second_range_in("data")[0], 'z');
-  save_block(file.directory(), 0, bytes_in(range_of('a')), saved_sets_max * range_bytes);
+  EXPECT_FALSE(
+      save_block(file.directory(), 0, bytes_in(range_of('a')), saved_sets_max * range_bytes));
+  const auto differing = block_sum_of(bytes_in(range_of('z')));
+  EXPECT_EQ(repair('a', differing), false);
+  EXPECT_EQ(second_range_in("data")[0], 'z');
+
+  file.changes().keep(mark, 0);
+  checksum_list list{file.directory(), mark};
+  list.add(1, 1, block_sum_of(bytes_in(range_of('a'))));
+  list.keep();
+  EXPECT_EQ(repair('a', differing), true) << "its checksum proves the damage";
+  EXPECT_EQ(second_range_in("data")[0], 'a');
   EXPECT_EQ(saved_sets_in(file.directory()).back().unsaved, 2U);
 }
 
