@@ -218,7 +218,7 @@ class idle_replicas::planner {
   }
   void verify(const item& it) {
     const auto& wanted = it.of.verifying();
-    if (!wanted.uses_checksums() || !it.of.trash_key.empty() ||
+    if (!wanted.uses_checksums() ||
         first_in_sync(it, {it.of.vm ? it.of.vm->node() : 0}, pb::Disk::DAMAGED) != self_ ||
         std::ranges::any_of(it.disks, &pb::Disk::has_rollback))
       return;

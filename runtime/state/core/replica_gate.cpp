@@ -63,9 +63,9 @@ bool may_have_last_good_block(const pb::Vm& vm, std::uint64_t node) {
   });
 }
 
-/// Returns true if the data of the replica has been read in the others. The trash is not verified.
+/// Returns true if the data of the replica has been read in the others.
 bool is_read_elsewhere(const pb::Vm& vm, node_id node) {
-  return vm.has_trashing() || injected(replication_bug::dropped_unread) ||
+  return injected(replication_bug::dropped_unread) ||
          std::ranges::all_of(vm.disks(), [node](const pb::Disk& disk) {
            const auto* own = replica_on(disk.copies(), node);
            return disk.is_read() || disk.format().empty() || own == nullptr ||
@@ -79,7 +79,7 @@ bool is_read_elsewhere(const pb::Vm& vm, node_id node) {
 bool may_settle_doubts(const pb::Vm& vm, node_id node) {
   const auto* own = replica_on(vm, node);
   return vm.verified().has_doubts() && !was_compared(vm.verified(), node.value()) &&
-         !vm.has_trashing() && own != nullptr && has_own_blocks(*own) && !has_lost_file(*own) &&
+         own != nullptr && has_own_blocks(*own) && !has_lost_file(*own) &&
          (is_in_sync(*own) || vm.disks(0).copies_size() == 2);
 }
 
@@ -180,7 +180,8 @@ hindrance hindrance_to_drop(const inventory& in, const pb::Vm& vm, node_id node)
   const auto* n = in.find(node);
   const bool can_return = n != nullptr && n->info->state() != pb::NODE_LEFT;
   const auto is_other = [&](const auto& c) { return c.node() != node.value() && is_in_sync(c); };
-  const bool must_compare = may_settle_doubts(vm, node);
+  const bool is_checked = !vm.has_trashing() || in.level >= trash_promise_level;
+  const bool must_compare = is_checked && may_settle_doubts(vm, node);
   const bool must_wait = must_compare && !is_readable(usability_of(in, vm, node));
   return hindrance_to_destroy(
       {.may_have_last_good_block =
@@ -188,7 +189,7 @@ hindrance hindrance_to_drop(const inventory& in, const pb::Vm& vm, node_id node)
        .has_other_in_sync =
            !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), is_other),
        .has_other_readable = has_readable_replica(in, vm, node),
-       .is_replaced = !can_return || in.level < evidence_level ||
+       .is_replaced = !can_return || in.level < evidence_level || !is_checked ||
                       (!must_compare && is_read_elsewhere(vm, node))});
 }
 

@@ -423,6 +423,11 @@ void store_trashed_replicas(const command_context& w, const std::string& key, co
   *deleted.mutable_vm()->mutable_disks() = vm.disks();
   deleted.mutable_vm()->set_copies_generation(vm.copies_generation());
   deleted.mutable_vm()->set_resync_node(vm.resync_node());
+  if (w.level() >= trash_promise_level) {  // a verification precedes the removal of a replica
+    deleted.mutable_vm()->clear_verifying();
+    if (vm.has_verifying()) *deleted.mutable_vm()->mutable_verifying() = vm.verifying();
+    if (vm.has_verified()) *deleted.mutable_vm()->mutable_verified() = vm.verified();
+  }
   for (const auto id : nodes_with_replicas(before))
     if (replica_on(vm, id) == nullptr) remove_from_node_trash(w, id, key);
   for (const auto id : nodes_with_replicas(vm)) {

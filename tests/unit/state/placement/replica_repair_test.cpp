@@ -281,6 +281,31 @@ TEST_F(replica_repair, stopped_suspended_and_deleted_vms_replace_a_replica_on_a_
   EXPECT_EQ(run_text("vm_undelete { which { name: 'deleted' } }").vm().node(), 3U);
 }
 
+TEST_F(replica_repair, a_replica_in_the_trash_is_removed_only_after_the_others_have_been_read) {
+  if (testing::tested_level() < trash_promise_level)
+    GTEST_SKIP() << "requires a higher feature level";
+  create("db", 1);
+  settle();
+  f.act("db", pb::VM_DELETE);
+  auto gone = f.vm_report_for("db", pb::PHASE_DELETING);
+  gone.set_gone(true);
+  f.report(1, gone);
+  const auto trashed = [this] { return f.sm.trash_after({}, 1).at(0)->vm(); };
+  ASSERT_EQ(run_text("node_drain { node: 2 drain: true }").message(), "");
+  for (int round = 0; round < 10; ++round) {
+    lead();
+    for (auto command : testing::idle_proposals_of(f, 1)) {
+      command.mutable_copies_change()->set_has_doubts(true);  // the copy proves nothing
+      if (command.copies_change().what() != pb::CopiesChange::VERIFY) f.run(command);
+    }
+  }
+  EXPECT_THAT(replicas(trashed()), ElementsAre(1, 2, 3));
+  EXPECT_TRUE(trashed().has_verifying());
+  settle();
+  EXPECT_THAT(replicas(trashed()), ElementsAre(1, 3));
+  EXPECT_FALSE(trashed().has_verifying());
+}
+
 TEST_F(replica_repair, a_stopped_vm_with_one_replica_migrates_with_its_disk) {
   create("web", 1, "copies: 1");
   stop("web");
