@@ -126,7 +126,8 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
   std::optional<failure> damage;
   for (const auto& one : *stores) {
     if (one.tenant() != tenant || one.vm() != vm) continue;
-    auto found = store{target, one.path(), options}.list();
+    bool has_omitted = false;
+    auto found = store{target, one.path(), options}.list(&has_omitted);
     const bool is_damaged = is_abandoned(one, *stores);
     if (!found) {
       if (found.error().cause == problem::no_store) continue;  // listed, but never created
@@ -134,6 +135,11 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
       damage = found.error();
       if (unread != nullptr && !is_damaged) *unread = found.error();
       continue;
+    }
+    if (has_omitted) {
+      damage = failure_of({problem::damaged, "a file in its directory snapshots cannot be read"},
+                          target, one.path());
+      if (unread != nullptr && !is_damaged) *unread = *damage;
     }
     for (auto& backup : *found) {
       if (is_damaged && !backup.cleared()) backup.set_damaged(true);

@@ -62,7 +62,7 @@ inline constexpr const char* catalog_path = "clusters/catalog";
 /// empty tenant and VM, returns the backups of cluster states. A damaged repository is skipped, and
 /// is an error only if no other one has a backup. A repository that is marked as emptied is still
 /// read, because a run may have written to it at the same time. `unread` gets the failure of a
-/// skipped repository that has no successor, and may thus have the newest backup.
+/// repository that has no successor and was not read in full, and may thus have the newest backup.
 [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
     const backup_target& target, std::string_view tenant, std::string_view vm,
     const restic_options& options, const current_names& renamed = {},

@@ -186,6 +186,7 @@ class child {
     if (const auto why = check_output()) return tl::unexpected(*why);
     if (WIFEXITED(*status_) && WEXITSTATUS(*status_) == 0) {
       if (const auto why = diagnose_success(errors_)) return tl::unexpected(*why);
+      if (call_.has_omitted != nullptr) *call_.has_omitted = omits_snapshot(errors_);
       return output_ + line_;
     }
     if (WIFSIGNALED(*status_))

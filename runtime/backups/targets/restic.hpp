@@ -45,6 +45,8 @@ struct restic_call {
   std::function<bool(std::string_view)> sink = {};
   std::uint64_t output_max_bytes = std::uint64_t{64} << 20U;
   unsigned cpus = 1;
+  /// If set, it is told whether a successful call has left out a snapshot that it could not read.
+  bool* has_omitted = nullptr;
 };
 
 /// Returns the CPUs for storing a backup: half of the host's, but at least two. The upper limit

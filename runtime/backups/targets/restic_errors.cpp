@@ -221,9 +221,13 @@ diagnosis diagnose(std::string_view output, int exit_code) {
   return {problem::other, at == std::string_view::npos ? "" : line_around(output, at)};
 }
 
+bool omits_snapshot(std::string_view output) {
+  return has(output, "Ignoring ") || has(output, "could not load snapshot");
+}
+
 std::optional<diagnosis> diagnose_success(std::string_view output) {
-  const bool omits_snapshot = has(output, "Ignoring ") || has(output, "could not load snapshot");
-  if (has(output, "unable to remove ") || (omits_snapshot && !refusal_in(output).reason.empty()))
+  if (has(output, "unable to remove ") ||
+      (omits_snapshot(output) && !refusal_in(output).reason.empty()))
     return diagnose(output);
   return std::nullopt;
 }

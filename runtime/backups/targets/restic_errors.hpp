@@ -65,4 +65,7 @@ struct diagnosis {
 /// backup.
 [[nodiscard]] bool blames_backup(const failure& f);
 
+/// Returns true if restic's error output says that it has skipped a snapshot's file.
+[[nodiscard]] bool omits_snapshot(std::string_view output);
+
 }  // namespace blixard::backups

@@ -164,8 +164,12 @@ store::done store::probe() const {
       .map([](const std::string&) {});
 }
 
-tl::expected<std::vector<tagged>, failure> store::snapshots() const {
-  const auto output = run_restic(target_, path_, {{"snapshots", "--json", "--no-lock"}}, options_);
+tl::expected<std::vector<tagged>, failure> store::snapshots(bool* has_omitted) const {
+  const restic_call call{.words = {"snapshots", "--json", "--no-lock"}, .has_omitted = has_omitted};
+  auto output = run_restic(target_, path_, call, options_);
+  // Another restic may have replaced the file meanwhile, to change its tags.
+  if (output && has_omitted != nullptr && *has_omitted)
+    output = run_restic(target_, path_, call, options_);
   if (!output) return tl::unexpected(output.error());
   const auto all = json::parse(*output, nullptr, false);
   if (!all.is_array() && !all.is_null()) return tl::unexpected(parse_failure());
@@ -181,8 +185,8 @@ tl::expected<std::vector<tagged>, failure> store::snapshots() const {
 }
 
 /// Snapshots that were added by hand lack our tags and are ignored.
-tl::expected<std::vector<pb::StoredBackup>, failure> store::list() const {
-  const auto all = snapshots();
+tl::expected<std::vector<pb::StoredBackup>, failure> store::list(bool* has_omitted) const {
+  const auto all = snapshots(has_omitted);
   if (!all) return tl::unexpected(all.error());
   std::vector<pb::StoredBackup> out;
   for (const auto& snapshot : *all) {

@@ -85,9 +85,12 @@ class store {
   /// Reads the repository's small configuration file with a short timeout, so that a server that
   /// does not respond is detected quickly. Does nothing for a directory.
   [[nodiscard]] done probe() const;
-  [[nodiscard]] tl::expected<std::vector<tagged>, failure> snapshots() const;
+  /// restic leaves out the snapshots whose files are damaged; `has_omitted` is told if it has.
+  [[nodiscard]] tl::expected<std::vector<tagged>, failure> snapshots(
+      bool* has_omitted = nullptr) const;
   /// Returns the backups, oldest first. Only url and path are set in their `store` field.
-  [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> list() const;
+  [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> list(
+      bool* has_omitted = nullptr) const;
   /// Returns the content of a small file in a backup.
   [[nodiscard]] tl::expected<std::string, failure> read(
       const pb::StoredBackup& backup, const std::string& file,

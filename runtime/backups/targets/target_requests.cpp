@@ -75,8 +75,11 @@ class request_runner {
     };
     const auto target = parse_target(info_.followed.url(), info_.followed.secrets());
     if (!target) return tl::unexpected(as_error(target.error()));
-    const auto all = backups_of(*target, copy.store().tenant(), copy.store().vm(), options_);
+    std::optional<error> unread;
+    const auto all =
+        backups_of(*target, copy.store().tenant(), copy.store().vm(), options_, {}, &unread);
     if (!all) return tl::unexpected(as_error(all.error()));
+    if (unread) return tl::unexpected(as_error(*unread));
     for (const auto& one : *all)
       if (one.good() && one.store().cluster() == copy.store().cluster()) *out.mutable_newer() = one;
     if (is_same_backup(out.newer(), copy)) out.clear_newer();
@@ -146,6 +149,7 @@ class request_runner {
               if (is_within(one, 0, wanted.cluster())) add(one);
             }
             explain(all);
+            if (unread_) add_note("some backups may be missing: " + unread_->message);
           });
     auto stores = list_stores(target, options_, info_.renamed);
     if (!stores) return tl::unexpected(stores.error());

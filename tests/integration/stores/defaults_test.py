@@ -160,6 +160,23 @@ class Choice(Defaults):
         self.assertIn(f"--taken {time_of(sound)}", str(answer))
         self.assertEqual([vm["name"] for vm in cluster.ok("vm", "list")["vms"]], ["db"])
 
+    def test_an_older_backup_is_not_restored_because_the_newest_cannot_be_listed(self):
+        cluster = self.stopped()
+        cluster.ok(*self.of_all())
+        old, first = self.file_of(cluster, "web").read_bytes(), self.back_up(cluster)
+        snapshots = self.target / first["path"] / "snapshots"
+        eventually("the next backup has another time", lambda: time.time() > first["taken_ms"] // 1000 + 1)
+        self.overwrite(cluster, "web", 4096, 512)
+        before = set(snapshots.iterdir())
+        self.back_up(cluster)
+        (newest,) = set(snapshots.iterdir()) - before
+        newest.chmod(0o600)
+        newest.write_bytes(newest.read_bytes()[::-1])
+        message, times = self.choices(cluster, "backup", "restore", "--vm", "web", "--replace")
+        self.assertIn("there may be a newer backup", message)
+        self.assertEqual(times, [time_of(first)])
+        self.assert_restores(cluster, old, "--taken", time_of(first))
+
     def test_an_older_backup_is_not_restored_because_a_target_is_missing(self):
         cluster = self.stopped()
         second = self.directory / "second"
