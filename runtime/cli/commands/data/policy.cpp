@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "messages/domain/levels.hpp"
+#include "messages/domain/retention.hpp"
 #include "messages/domain/standby.hpp"
 #include "runtime/base/text/backup_target.hpp"
 #include "runtime/base/text/calendar.hpp"
@@ -283,6 +284,9 @@ tl::expected<pb::Command, error> policy_command_of(const invocation& i) {
   if (ok && is_new) ok = init_policy(i, policy);
   if (ok) ok = read_policy_flags(i, change);
   if (!ok) return tl::unexpected(ok.error());
+  // Below safe_backups_level, the cluster does not derive this from the schedule.
+  if (is_new && policy.has_keep() && !i.has("--keep"))
+    *policy.mutable_keep() = keep_rules_of(policy);
   policy.set_name(i.args[0]);
   if (!is_new) command.set_tenant(i.value("--tenant").value_or(""));
   if (i.has("--pause") && i.has("--resume"))

@@ -10,6 +10,7 @@
 #include "messages/domain/check_share.hpp"
 #include "messages/domain/freeze_limit.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/retention.hpp"
 #include "messages/domain/run_limit.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
@@ -278,6 +279,10 @@ void adapt_to_selection(P& policy) {
 /// a new policy.
 void derive_settings(const P& old, const pb::PolicySet& change, P& policy) {
   const bool is_new = old.name().empty();
+  // Clients send this default for the sake of lower levels. Here it follows the schedule.
+  if (is_new && !policy_change_sets(change, P::kKeepFieldNumber) && policy.every_minutes() != 0 &&
+      !is_following(policy) && policy.keep().last() == recent_runs_kept)
+    policy.mutable_keep()->clear_last();
   if (policy_change_sets(change, P::kUnattachedDisksFieldNumber)) {
     policy.clear_has_implied_disks();
   } else if (is_new || backs_up_all_vms(old) != backs_up_all_vms(policy)) {

@@ -107,6 +107,16 @@ TEST_F(policy_defaults, retention_follows_the_schedule) {
   EXPECT_EQ(recent_kept_by_a_run(), 3U);
 }
 
+TEST_F(policy_defaults, the_default_that_a_client_sends_follows_the_schedule_too) {
+  replicated_vm("db");
+  must(
+      "policy_create { secrets: 's' policy { name: 'p' zone: 'UTC' url: '/t' every_minutes: 60 "
+      "keep { last: 24 days: 7 } } }");
+  EXPECT_EQ(recent_kept_by_a_run(), 24U);
+  set("17", "");
+  EXPECT_EQ(recent_kept_by_a_run(), 0U);
+}
+
 TEST_F(policy_defaults, a_local_target_is_not_good_until_that_very_target_is_accepted) {
   replicated_vm("db");
   of_all("", "is_local: true");
