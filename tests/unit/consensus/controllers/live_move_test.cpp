@@ -338,5 +338,27 @@ TEST_F(live_pool_move, patching_copies_no_disk_so_it_waits_until_one_tracked_rep
   EXPECT_EQ(boots["db"], 1);
 }
 
+using live_handover = live_pool_move;
+
+TEST_F(live_handover, is_refused_if_the_replica_of_the_target_has_been_found_damaged_meanwhile) {
+  begin_with(2);
+  ASSERT_TRUE(run_text("who { name: 'alice' } vm_move { name: 'db' to: 2 }").vm().moving().live());
+  auto damage =
+      from_text<pb::Command>("copies_change { what: DAMAGE node: 2 damage { damaged: 2 } }");
+  damage.mutable_copies_change()->set_disk_id(disk().id());
+  ASSERT_EQ(f.run(damage).message(), "");
+  auto handover = from_text<pb::Command>("copies_change { what: HAND_OVER node: 1 copy: 2 }");
+  handover.mutable_copies_change()->set_vm(f.vm("db").id());
+  handover.mutable_copies_change()->set_vm_generation(f.vm("db").generation());
+  auto close = handover;
+  close.mutable_copies_change()->set_what(pb::CopiesChange::CLOSE);
+  close.mutable_copies_change()->set_generation(f.vm("db").copies_generation());
+  ASSERT_EQ(f.run(close).message(), "");
+  ASSERT_EQ(f.run(handover).message(), "");
+  EXPECT_EQ(f.vm("db").node(), 1U);
+  EXPECT_EQ(f.vm("db").move_to(), 0U);
+  EXPECT_THAT(f.vm("db").events().rbegin()->text(), HasSubstr("damaged"));
+}
+
 }  // namespace
 }  // namespace blixard::state::testing

@@ -89,6 +89,19 @@ TEST_F(policy_defaults, a_disk_that_is_left_out_gets_no_backup) {
   EXPECT_THAT(events("disk.set"), ElementsAre(HasSubstr("left out"), HasSubstr("included")));
 }
 
+TEST_F(policy_defaults, only_an_admin_leaves_a_disk_out_but_an_operator_can_include_it) {
+  detached_disk();
+  must("who { node: 1 } access_set { name: 'ops' tenant: 'default' role: ROLE_OPERATOR }");
+  must("who { node: 1 } access_set { name: 'boss' tenant: 'default' role: ROLE_ADMIN }");
+  const std::string off = " disk_set { name: 'old' skips_backup: true }";
+  EXPECT_EQ(state::testing::code_of(execute("who { name: 'ops' }" + off)), errc::permission_denied);
+  EXPECT_FALSE(f.sm.disk("default/old")->disk().skips_backup());
+  must("who { name: 'boss' }" + off);
+  EXPECT_TRUE(f.sm.disk("default/old")->disk().skips_backup());
+  must("who { name: 'ops' } disk_set { name: 'old' skips_backup: false }");
+  EXPECT_FALSE(f.sm.disk("default/old")->disk().skips_backup());
+}
+
 TEST_F(policy_defaults, a_system_disk_cannot_be_left_out) {
   replicated_vm("db");
   EXPECT_THAT(execute("disk_set { name: 'db' skips_backup: true }").message(),
