@@ -115,6 +115,7 @@ class Standby(TwoSites):
         self.manual(a, "Fail back", 2)
         vm = a.ok("wait", "vm", "web", "--for=running")
         self.assertEqual((vm["labels"]["moved"], vm["disks"][0]["bytes"]), ("yes", 8 * MIB))
+        self.assertEqual(vm["disks"][0]["pool"], "default", "the pool of the copies is not the VM's")
         eventually("it goes on counting", lambda: self.count_of(a) > self.count_of(b))
         self.assertEqual(a.replica("web").read_bytes()[MIB:], b.replica("web").read_bytes()[MIB:])
         self.assertEqual(len(a.ok("snapshot", "list")["snapshots"]), 1)

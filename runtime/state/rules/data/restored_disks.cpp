@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/domain/saved_state.hpp"
@@ -86,6 +87,7 @@ class file_adoption : command_context {
   bool prepare_former();
   bool prepare_replacement();
   bool take_settings();
+  [[nodiscard]] pb::BackupReturn request_with_old_pools() const;
   bool restore_disk();
   void take_described_disks();
   bool match_existing_disks(const pb::Vm& before);
@@ -236,13 +238,30 @@ bool file_adoption::prepare_replacement() {
   return true;
 }
 
+/// The backup names the pools of the other site, or the one that holds its copy. Only a disk that
+/// is new to the VM goes there.
+pb::BackupReturn file_adoption::request_with_old_pools() const {
+  auto out = request_;
+  if (level() < failback_pools_level || overrides_pool()) return out;
+  auto& disks = *out.mutable_create()->mutable_restored()->mutable_disks();
+  const auto& files = request_.image().files();
+  for (const auto& old : replaced_->disks()) {
+    const auto file = std::ranges::find(files, old.name(), &pb::ImageFile::disk);
+    if (file == files.begin())
+      out.mutable_create()->mutable_spec()->set_pool(old.pool());
+    else if (file != files.end() && disks.size() == files.size())
+      disks[static_cast<int>(file - files.begin())].set_pool(old.pool());
+  }
+  return out;
+}
+
 /// For a failback. The snapshot keeps the disks that the backup lacks.
 bool file_adoption::take_settings() {
   if (vm_.uuid() != request_.create().restored().uuid())
     return reject(errc::conflict, vm_label(vm_) + " only has the same name as the backup's VM",
                   "rename it, and run the command again");
   vms_and_nodes.put_vm(vm_);
-  if (!redefine_vm(*this, request_, vm_, answer_)) return false;
+  if (!redefine_vm(*this, request_with_old_pools(), vm_, answer_)) return false;
   take_described_disks();
   return true;
 }

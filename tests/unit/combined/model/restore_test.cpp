@@ -1,6 +1,7 @@
 // The flags and limits of `backup restore`, for one VM and for a site.
 #include <gmock/gmock.h>
 
+#include "messages/domain/principal.hpp"
 #include "runtime/base/text/units.hpp"
 #include "tests/unit/combined/model/backed_up_cluster.hpp"
 
@@ -131,6 +132,36 @@ TEST_F(restored_cluster, vms_that_have_exchanged_or_passed_on_their_names_return
   lose_site();
   EXPECT_THAT(run(restore_site), Not(HasSubstr("former cluster")));
   EXPECT_EQ(contents(), expected);
+}
+
+TEST_F(restored_cluster, a_failback_returns_each_disk_to_its_old_pool) {
+  do_all({"vm create app --disk 1G", "vm stop app", "disk create uploads --size 1G --pool word",
+          "disk attach uploads app"});
+  archive::manifest m{.has_layers = true};
+  archive::record_vm(f.vm("app"), m);
+  for (const std::string name : {"", "uploads", "added"})
+    m.files.push_back({.disk = name, .disk_bytes = GiB});
+  m.had.add_disks()->set_name("added");
+  const auto pools_after = [&](const std::string& of_copies, const std::string& flag) {
+    pb::NameMapping names;
+    names.set_pool(of_copies);
+    auto copy = m;
+    archive::apply_mapping(names, copy);
+    pb::Command c;
+    *c.mutable_backup_return() = *archive::restore_command_of(
+        copy, from_text<pb::BackupFetch>("tenant: 'default' vm: 'app' restore { replace: true "
+                                         "redefines: true stopped: true pool: '" +
+                                         flag + "' }"));
+    c.mutable_backup_return()->set_adopts(true);
+    c.mutable_backup_return()->set_tried_on(1);
+    const auto answer = f.sm.scratch_copy().dry_run(principal::of_node(node_id{1}).signs(c));
+    auto out = answer.message();
+    for (const auto& disk : answer.vm().disks()) out += shown_pool(disk.pool()) + " ";
+    return out;
+  };
+  EXPECT_EQ(pools_after("word", ""), "default word word ");
+  EXPECT_EQ(pools_after("default", ""), "default word default ");
+  EXPECT_EQ(pools_after("default", "word"), "word word word ");
 }
 
 TEST_F(restored_cluster, a_vm_of_a_site_waits_for_its_pool) {
