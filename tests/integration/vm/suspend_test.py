@@ -117,9 +117,18 @@ class Suspend(Case):
                    BOOT_SECONDS)
         saved = self.memory.rename(self.files / "saved")
         self.memory.symlink_to("memory")  # opening it fails, which says nothing about the file
+        shortage, qemu = self.directory / "shortage", self.directory / "qemu-system-x86_64"
+        shortage.touch()
+        qemu.write_text(f'#!/bin/sh\ncase "$*" in *-incoming*) test ! -e {shortage} ||\n'
+                        '  { echo "qemu: cannot open a file: Too many open files" >&2; exit 1; };; esac\n'
+                        f'exec {shutil.which(qemu.name)} "$@"\n')
+        qemu.chmod(0o755)
         self.host.start()
         eventually("the start waits", lambda: "waiting to load its saved memory" in self.vm("show")["reason"])
         saved.rename(self.memory)
+        eventually(lambda: f"it also waits if QEMU lacks descriptors: {self.vm('show')['reason']}",
+                   lambda: re.search("waiting to load.*Too many open files", self.vm("show")["reason"]))
+        shortage.unlink()
         self.assertEqual(self.wait_for_phase("running")["node"], self.host.number)
 
     def check_damaged_file_is_rejected(self):
