@@ -5,13 +5,14 @@ processes that have files on that host.
 import os
 import pathlib
 import shutil
+import re
 import signal
 import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
-from harness import Case, Cluster, eventually, full, is_alive, is_executing, main  # noqa: E402
+from harness import Case, Cluster, eventually, full, is_alive, is_executing, main, run  # noqa: E402
 from partition import Network  # noqa: E402
 
 HALTS = b"\xfa\xf4\xeb\xfd".ljust(510, b"\0") + b"\x55\xaa"
@@ -96,11 +97,19 @@ class Fence(Case):
         self.create("keeper", "--backend", "process", "--command", "sh -c 'echo once >>accounts; exec sleep 1000'")
         eventually("the process is bound to its file", lambda: self.show("keeper")["disks"])
         self.assertEqual(self.other.ctl("vm", "migrate", "keeper")[1]["op"], "fail")
+        refused = self.other.ctl("vm", "delete", "keeper", "--keep-disk")[1]["error"]
+        self.assertIn("files cannot be kept as a disk", refused["message"])
         self.host.end()
         eventually("it waits", lambda: "is on node 3, which is down" in self.show("keeper")["reason"])
         self.other.ok("vm", "start", "keeper", "--accept-loss")
         eventually("it runs elsewhere", lambda: self.runs_elsewhere("keeper") and self.show("keeper")["disks"])
         self.assertEqual([path.read_text() for path in self.directory.glob("*/vms/*/work/accounts")], ["once\n"] * 2)
+
+        def text(line):
+            return run("ctl", "--connect", self.other.address, *line.split())[1]
+
+        listed = text(re.search(r"leftover files.*`(.*)`", text("vm show keeper"))[1])
+        self.assertEqual(re.findall(r"keeper.*(leftover [a-z ]+)", listed), ["leftover work directory"])
 
 
 if __name__ == "__main__":

@@ -355,7 +355,10 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
     });
   };
   traces.erase(std::remove_if(traces.begin(), traces.end(), holds_no_old_disk), traces.end());
-  if (!traces.empty()) f.add("leftover files", "on node " + names.of(traces) + "; see `disk list`");
+  // The files of a process are in a work directory, which a plain `disk list` leaves out.
+  const std::string list = vm.backend() == pb::BACKEND_PROCESS ? "disk list --wide" : "disk list";
+  if (!traces.empty())
+    f.add("leftover files", "on node " + names.of(traces) + "; see `" + list + "`");
 }
 
 /// Describes the pending action, for appending to the current phase. A command returns before the

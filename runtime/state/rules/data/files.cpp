@@ -112,8 +112,11 @@ void list_abandoned_disks(fleet& all, const pb::Vm& before, const pb::Vm& after)
       kept.set_disk(disk);
     };
     if (before.uuid() != after.uuid()) keep(before.uuid(), 0, false);
+    // The disk of a process only stands for its work directory.
+    const bool has_disk_files =
+        before.backend() != pb::BACKEND_PROCESS || all.inventory().level < process_files_level;
     for (const auto& disk : before.disks())
-      if (disk.image().empty()) keep(disk.id(), disk.bytes(), true);
+      if (disk.image().empty() && has_disk_files) keep(disk.id(), disk.bytes(), true);
     all.put_node(std::move(now));
   }
 }
