@@ -2,6 +2,9 @@
 #include "runtime/cli/commands/data/site_plan.hpp"
 
 #include <algorithm>
+#include <cstddef>
+#include <ranges>
+#include <tuple>
 
 #include "messages/domain/alerts.hpp"
 #include "messages/domain/firewall_rules.hpp"
@@ -32,6 +35,27 @@ bool has_same_addresses(const pb::Network& a, const pb::Network& b) {
 bool has_same_firewall(const pb::Network& a, const pb::Network& b) {
   return has_firewall(a) == has_firewall(b) && policy_of(a, false) == policy_of(b, false) &&
          policy_of(a, true) == policy_of(b, true);
+}
+
+/// Keeps the order, except that the strict members of a group move ahead of its first soft one.
+std::vector<site_vm> with_strict_members_first(std::vector<site_vm> vms) {
+  const auto group_of = [](const site_vm& vm) {
+    return std::pair{vm.tenant, vm.manifest.spec.placement().anti_affinity_group()};
+  };
+  std::map<std::pair<std::string, std::string>, std::size_t> first_soft;
+  std::vector<std::tuple<std::size_t, bool, std::size_t>> places;  // new one, is soft, old one
+  for (std::size_t at = 0; at < vms.size(); ++at) {
+    const auto group = group_of(vms[at]);
+    const bool is_soft = vms[at].is_soft();
+    if (is_soft && !group.second.empty()) first_soft.try_emplace(group, at);
+    const auto soft = first_soft.find(group);
+    places.emplace_back(is_soft || soft == first_soft.end() ? at : soft->second, is_soft, at);
+  }
+  std::ranges::sort(places);
+  std::vector<site_vm> out;
+  out.reserve(vms.size());
+  for (const auto& place : places) out.push_back(std::move(vms[std::get<2>(place)]));
+  return out;
 }
 
 }  // namespace
@@ -364,13 +388,19 @@ bool site_plan::brings_settings(const site_vm& vm) const {
          (!vm.former || vm.former->redefines());
 }
 
-/// A VM that the former cluster has left behind is part of what is being restored.
+/// A VM that the former cluster has left behind is part of what is being restored. Each backup has
+/// all rules of its tenant, so the answers are remembered.
 template <class Selector>
-bool site_plan::selects_existing(const std::string& tenant, const Selector& selector) const {
-  return std::ranges::any_of(existing_, [&](const auto& named) {
-    const existing_vm& vm = named.second;
-    return !vm.is_former && !is_failback() && vm.tenant == tenant && satisfies(vm.labels, selector);
-  });
+bool site_plan::selects_existing(const std::string& tenant, const Selector& selector) {
+  if (is_failback()) return false;
+  std::vector key{tenant};
+  for (const auto& part : selector) key.push_back(part.SerializeAsString());
+  const auto [known, is_new] = selections_.try_emplace(std::move(key));
+  if (is_new)
+    known->second = std::ranges::any_of(existing_ | std::views::values, [&](const existing_vm& vm) {
+      return !vm.is_former && vm.tenant == tenant && satisfies(vm.labels, selector);
+    });
+  return known->second;
 }
 
 /// A network is taken from the newest backup that has it. The default network is changed only in
@@ -475,10 +505,7 @@ void site_plan::finish() {
         vm.missing_rule = rule.name();
   plan_services();
   std::ranges::stable_sort(vms, std::greater{}, &site_vm::priority);
-  for (auto at = vms.begin(); at != vms.end(); ++at) {  // put each VM after those that it waits for
-    const auto strict = std::find_if(at, vms.end(), [&](auto& vm) { return at->waits_for(vm); });
-    if (strict != vms.end()) std::rotate(at, strict, strict + 1);
-  }
+  vms = with_strict_members_first(std::move(vms));
   for (auto& vm : vms) {
     vm.fetch.set_tenant(vm.tenant);
     vm.fetch.set_vm(vm.name);

@@ -78,7 +78,8 @@ class site_plan {
   void select(std::int64_t now_ms);
   void add_networks(const pb::NetworkItems& present);
   void add_rule(const pb::Rule& rule) { rules_[key_of_rule(rule)] = rule; }
-  /// Completes `settings`, and sets the `fetch` of each VM.
+  /// Completes `settings`, and sets the `fetch` of each VM. Orders `vms` by priority, but puts all
+  /// strict members of an anti-affinity group before its soft ones.
   void finish();
 
   [[nodiscard]] bool is_failback() const {
@@ -117,7 +118,7 @@ class site_plan {
   [[nodiscard]] bool may_run_elsewhere(const site_vm& vm) const;
   [[nodiscard]] bool brings_settings(const site_vm& vm) const;
   template <class Selector>
-  [[nodiscard]] bool selects_existing(const std::string& tenant, const Selector& selector) const;
+  [[nodiscard]] bool selects_existing(const std::string& tenant, const Selector& selector);
   void unpin_if_host_is_gone(const pb::Vm& vm);
   void claim(site_vm& vm, existing_vm& known) const;
   void match_for_failback(site_vm& vm);
@@ -138,6 +139,7 @@ class site_plan {
   std::map<std::string, pb::Rule> rules_;        // those that exist or are being created, by key
   std::set<std::string> unrestored_;  // the shown names of what the former cluster has left behind
   std::set<std::string> lans_;        // the networks on a bridge, here or in a backup
+  std::map<std::vector<std::string>, bool> selections_;  // the answers of selects_existing()
   std::int64_t newest_ms_ = 0;
 };
 

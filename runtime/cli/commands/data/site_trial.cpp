@@ -14,7 +14,7 @@ namespace {
 
 constexpr int trial_orders = 16;
 /// An answer is larger than its command, and all must fit into one frame.
-constexpr std::size_t trial_bytes_max = limits::frame_max_bytes / 2;
+constexpr std::size_t trial_bytes_max = limits::frame_max_bytes / 4 * 3;
 constexpr std::size_t trial_answer_bytes = 2 * limits::KiB;
 
 std::uint64_t weight_of(const site_vm& vm, int order, const site_plan& plan) {
