@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "runtime/base/text/ipv4.hpp"
@@ -57,7 +58,7 @@ class flag_list {
          .by_default = texts_.emplace_back(is_change ? "" : setting.shown_default()),
          .effect = is_delayed ? model::effect_text(setting.change) : "",
          .group = setting.group,
-         .level = setting.level});
+         .level = is_change && setting.flag == "--disk" ? vm_set_disk_level : setting.level});
     if (setting.parser == syntax::password_hash)
       flags_.emplace_back(ask_password).group = setting.group;
   }

@@ -1,12 +1,11 @@
 // `vm set`: changes the given settings. The client then waits briefly for the node to apply the
 // changes to the running VM, so that the output can list those that remain for the next start.
 //
-//   [vm show] ─► vm set ─► [poll until the node has applied it] ─► [disk set]
+//   [vm show] ─► vm set ─► [poll until the node has applied it]
 #include <algorithm>
 
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/names.hpp"
-#include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
 #include "runtime/cli/commands/vm/vm_network.hpp"
@@ -67,7 +66,8 @@ tl::expected<pb::VmSet, error> build_vm_set(const invocation& i) {
   set.set_renew_keys(i.has("--renew-keys"));
   set.set_reset_variables(i.has("--reset-variables"));
   spec.clear_backend();
-  spec.clear_disk_bytes();  // the disk is enlarged by a separate `disk set` command
+  set.set_disk_bytes(spec.disk_bytes());
+  spec.clear_disk_bytes();
   set.set_name(i.args[0]);
   set.set_tenant(tenant_of(i));
   return set;
@@ -76,7 +76,7 @@ tl::expected<pb::VmSet, error> build_vm_set(const invocation& i) {
 bool has_changes(const pb::VmSet& set) {
   return set.spec().ByteSizeLong() != 0 || !set.fields().empty() || set.has_without() ||
          set.renew_keys() || set.reset_variables() || !set.placement().empty() ||
-         !set.first_boot().empty() || set.replaces_env();
+         !set.first_boot().empty() || set.replaces_env() || set.disk_bytes() != 0;
 }
 
 class vm_update final : public procedure {
@@ -87,7 +87,7 @@ class vm_update final : public procedure {
   task::step start(task_clock now) override {
     const auto validated = inv_.spec->build(inv_, context(now));
     if (!validated) return finish_with(validated.error());
-    if (!inv_.has("--disk") && !changes_guest_settings(inv_)) return set(now);
+    if (!changes_guest_settings(inv_)) return set(now);
     stage_ = stage::find_vm;
     return show();
   }
@@ -98,21 +98,13 @@ class vm_update final : public procedure {
       case stage::find_vm:
         if (!got.ok()) return finish_with(std::move(got));
         before_ = got.answer->vm();
-        if (inv_.has("--disk") && before_.spec().disk_bytes() == 0)
-          return finish_with(no_disk_error());
         return set(now);
       case stage::set:
         if (!got.ok()) return finish_with(std::move(got));
-        return poll(std::move(got), now);
+        return poll(std::move(got));
       case stage::poll:
-        if (!got.ok()) return end(now);  // only the poll failed; the change was made
-        return poll(std::move(got), now);
-      case stage::grow:
-        if (!got.ok()) return finish_with(std::move(got));
-        stage_ = stage::show;
-        return show();
-      case stage::show:
-        return finish_with(std::move(got));
+        if (!got.ok()) return end();  // only the poll failed; the change was made
+        return poll(std::move(got));
     }
     return finish_with(std::move(got));
   }
@@ -120,7 +112,7 @@ class vm_update final : public procedure {
   task::step on_timer(task_clock /*now*/) override { return show(); }
 
  private:
-  enum class stage : std::uint8_t { find_vm, set, poll, grow, show };
+  enum class stage : std::uint8_t { find_vm, set, poll };
 
   [[nodiscard]] request_context context(task_clock now) const {
     request_context c;
@@ -131,52 +123,27 @@ class vm_update final : public procedure {
     return c;
   }
 
-  [[nodiscard]] error no_disk_error() const {
-    return make_error(errc::invalid_state,
-                      "VM '" + inv_.args[0] + "' has no system disk to enlarge",
-                      "you can attach a disk instead: see `help disk attach`");
-  }
-
   task::step set(task_clock now) {
-    const auto wanted = build_vm_set(inv_);
-    if (!wanted) return finish_with(wanted.error());
-    if (!has_changes(*wanted)) return end(now);
     stage_ = stage::set;
     return send_one(inv_.spec->build(inv_, context(now)));
   }
 
   /// Polls until the node has reported which changes it could apply to the running VM, or the poll
   /// limit is reached.
-  task::step poll(command_result got, task_clock now) {
+  task::step poll(command_result got) {
     update_result_ = std::move(got);
-    if (!is_being_applied(update_result_.answer->vm()) || ++polls_ > change_polls_max)
-      return end(now);
+    if (!is_being_applied(update_result_.answer->vm()) || ++polls_ > change_polls_max) return end();
     stage_ = stage::poll;
     return {.what = task::step::kind::wait, .wait_ms = change_poll_ms};
   }
 
-  task::step end(task_clock now) {
-    const auto note = update_result_.answer && changes_guest_settings(inv_)
+  task::step end() {
+    const auto note = changes_guest_settings(inv_)
                           ? guest_settings_note(inv_, before_, update_result_.answer->vm())
                           : std::string{};
-    auto next = grow_disk(now);
-    next.note = note;
-    return next;
-  }
-
-  task::step grow_disk(task_clock now) {
-    if (!inv_.has("--disk")) return finish_with(std::move(update_result_));
-    const auto bytes = size_flag(inv_, "--disk");
-    pb::Command command;
-    auto& disk = *command.mutable_disk_set();
-    disk.set_tenant(tenant_of(inv_));
-    disk.set_name(inv_.args[0]);  // a VM's system disk has the VM's name
-    disk.set_bytes(bytes.value_or(0));
-    stage_ = stage::grow;
-    auto c = context(now);
-    if (update_result_.answer)
-      c.client.clear();  // the change to the VM has already used the operation id
-    return send_one(propose(frame_kind::command, command, c));
+    auto last = finish_with(std::move(update_result_));
+    last.note = note;
+    return last;
   }
 
   [[nodiscard]] task::step show() const {
@@ -202,7 +169,7 @@ class vm_update final : public procedure {
 result build::vm_set(const invocation& i, const request_context& c) {
   const auto set = build_vm_set(i);
   if (!set) return tl::unexpected(set.error());
-  if (!has_changes(*set) && !i.has("--disk"))
+  if (!has_changes(*set))
     return refuse("vm set needs at least one setting to change",
                   "such as --memory 2G; see `help vm set`");
   pb::Command command;

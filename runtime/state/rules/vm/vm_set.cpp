@@ -53,6 +53,7 @@
 #include "runtime/state/rules/vm/start_after.hpp"
 #include "runtime/state/rules/vm/tpm_and_windows.hpp"
 #include "runtime/state/rules/vm/vm_changes.hpp"
+#include "runtime/state/tables/dry_run.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -538,6 +539,40 @@ void vm_setter::set(const pb::VmSet& given, pb::Answer& answer) {
   vms_and_nodes.put_vm(std::move(next));
 }
 
+/// Leaves the settings changed if the disk cannot grow.
+void set_and_enlarge(const command_context& w, const pb::VmSet& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto vm = w.vms_and_nodes.vm(tenant, request.name());
+  if (!vm) return no_such_vm(w.tables, answer, tenant, request.name());
+  if (vm->spec().disk_bytes() == 0)
+    return refuse(answer, errc::invalid_state, vm_label(*vm) + " has no system disk to enlarge",
+                  "you can attach a disk instead: see `help disk attach`");
+  auto others = request;
+  others.clear_tenant();
+  others.clear_name();
+  others.clear_disk_bytes();
+  if (others.spec().ByteSizeLong() == 0) others.clear_spec();
+  if (others.ByteSizeLong() != 0) vm_setter{w}.set(request, answer);
+  if (answer.error() != 0) return;
+  pb::Command growing;
+  growing.mutable_disk_set()->set_tenant(request.tenant());
+  growing.mutable_disk_set()->set_name(request.name());  // a system disk has its VM's name
+  growing.mutable_disk_set()->set_bytes(request.disk_bytes());
+  if (const auto grown = apply_nested_command(w, growing); grown.error() != 0)
+    return refuse(answer, static_cast<errc>(grown.error()), grown.message(), grown.hint());
+  *answer.mutable_vm() = *w.vms_and_nodes.vm(vm_id{vm->id()});
+}
+
+/// With a disk size, both changes are tried on a copy first, so that both apply or neither does.
+void set_vm(const command_context& w, const pb::VmSet& request, pb::Answer& answer) {
+  if (w.level() < vm_set_disk_level || request.disk_bytes() == 0)
+    return vm_setter{w}.set(request, answer);
+  pb::Answer tried;
+  set_and_enlarge(command_context{*scratch_tables(w.tables)}, request, tried);
+  if (tried.error() == 0) return set_and_enlarge(w, request, answer);
+  answer.MergeFrom(tried);
+}
+
 }  // namespace
 
 spec start_settings_of(const spec& s) {
@@ -584,7 +619,7 @@ const rule_set& vm_set_rules() {
   static const rule_set setting{
       .commands = {
           {c::kVmSetFieldNumber, 1, proposer::client, size_check::asked, replica_effect::attach,
-           data_flow::from_images, needs::vm_set, run<&c::vm_set, &vm_setter::set>},
+           data_flow::from_images, needs::vm_set, run<&c::vm_set, set_vm>},
           {c::kVmRenameFieldNumber, stacks_level, proposer::client, size_check::not_needed,
            replica_effect::none, data_flow::within_tenant, needs::tenant_operator,
            run<&c::vm_rename, rename_vm>}}};

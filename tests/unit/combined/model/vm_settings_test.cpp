@@ -128,9 +128,31 @@ std::set<effect> observed_effect(const vm_setting& s) {
 TEST(vm_settings, a_change_takes_effect_when_the_table_says) {
   for (const auto& s : vm_settings()) {
     SCOPED_TRACE(s.flag);
-    if (s.flag == "--disk") continue;  // it is a `disk set`
+    if (s.flag == "--disk") continue;  // the next test has it
     EXPECT_THAT(observed_effect(s), Contains(s.change));
   }
+}
+
+TEST(vm_settings, a_disk_size_and_the_other_settings_apply_together_or_not_at_all) {
+  typed_commands c;
+  ASSERT_EQ(c.type("vm create db --disk 2G").message(), "");
+  ASSERT_EQ(c.type("quota set default --disk 10G --vcpus 8").message(), "");
+  const auto before = c.f.vm("db").SerializeAsString();
+  for (const auto& [flags, why] : {std::pair{"--vcpus 2 --disk 1G", "can only grow"},
+                                   {"--vcpus 2 --disk 50G", "quota"},
+                                   {"--vcpus 12 --disk 3G", "quota"}}) {
+    EXPECT_THAT(c.type(std::string{"vm set db "} + flags).message(), ::testing::HasSubstr(why));
+    EXPECT_EQ(c.f.vm("db").SerializeAsString(), before) << flags;
+  }
+  const auto both = c.type("vm set db --vcpus 2 --disk 3G").vm();
+  EXPECT_EQ(both.spec().vcpus(), 2U);
+  EXPECT_EQ(both.spec().disk_bytes(), 3 * GiB);
+  EXPECT_EQ(c.type("vm set db --disk 4G").vm().disks(0).bytes(), 4 * GiB);
+
+  ASSERT_EQ(c.type("disk create word --size 1G").message(), "");
+  EXPECT_THAT(c.type("vm set word --disk 2G").message(),
+              ::testing::HasSubstr("has no system disk"));
+  EXPECT_EQ(c.disk("word").bytes(), GiB) << "it only has the VM's name";
 }
 
 TEST(vm_settings, every_change_and_its_undo_flag_work_on_a_stopped_vm) {

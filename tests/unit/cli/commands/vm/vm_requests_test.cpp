@@ -4,6 +4,7 @@
 #include <functional>
 #include <nlohmann/json.hpp>
 
+#include "messages/domain/levels.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/procedure.hpp"
 
@@ -59,6 +60,7 @@ struct vm_requests : ::testing::Test {
       if (q.has_vm_show() && q.vm_show().name() != "web1")
         return refuse(errc::not_found, "there is no VM");
       if (q.has_vm_show()) *a.mutable_vm() = web1;
+      if (q.has_cluster_status()) a.mutable_status()->set_level(vm_set_disk_level);
       if (q.image_show() == "gone") return refuse(errc::not_found, "there is no image 'gone'");
       if (q.image_show() == "bigger")
         a.mutable_images()->add_items()->add_files()->set_disk_bytes(20 * GiB);
@@ -73,7 +75,6 @@ struct vm_requests : ::testing::Test {
       return refuse(errc::already_exists, "VM 'web1' exists");
     if (c.has_vm_create()) *a.mutable_vm()->mutable_spec() = c.vm_create().spec();
     if (c.has_vm_set()) *a.mutable_vm() = web1;
-    if (c.has_disk_set()) a.mutable_disks();
     return a;
   }
 
@@ -211,18 +212,12 @@ TEST_F(vm_requests, set_sends_the_operation_id) {
   EXPECT_EQ(ids.back().seq, 8u);
 }
 
-TEST_F(vm_requests, the_vms_own_disk_is_resized_with_the_disk_set_command) {
-  ASSERT_TRUE(run("vm set web1 --disk 20G").ok());
+TEST_F(vm_requests, a_disk_size_is_in_the_same_entry_as_the_other_settings) {
+  ASSERT_TRUE(run("vm set web1 --disk 30G --vcpus 4").ok());
   ASSERT_EQ(commands.size(), 1u);
-  EXPECT_EQ(commands[0].disk_set().name(), "web1");
-  EXPECT_EQ(commands[0].disk_set().bytes(), 20 * GiB);
-  const auto both = run("vm set web1 --disk 30G --vcpus 4");
-  ASSERT_EQ(commands.size(), 3u);
-  EXPECT_EQ(commands[1].vm_set().spec().vcpus(), 4u);
-  EXPECT_EQ(both.answer->vm().spec().name(), "web1");
-  web1.mutable_spec()->clear_disk_bytes();
-  EXPECT_THAT(run("vm set web1 --disk 8M").failure.message, HasSubstr("has no system disk"));
-  EXPECT_EQ(commands.size(), 3u) << "a separate disk with the VM's name must not be resized";
+  EXPECT_EQ(commands[0].vm_set().disk_bytes(), 30 * GiB);
+  EXPECT_EQ(commands[0].vm_set().spec().vcpus(), 4u);
+  EXPECT_EQ(required_level(inv), vm_set_disk_level) << "an older leader would ignore the size";
 }
 
 TEST_F(vm_requests, an_empty_kernel_removes_the_kernel) {
