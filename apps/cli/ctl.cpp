@@ -145,6 +145,7 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
   if (const auto ok = input.and_then([&] { return shell::resolve_nodes(client, inv); }); !ok)
     return print_result(cli::result_of(ok.error()), &inv,
                         inv.value("-o").value_or(output) == "json");
+  inv.is_confirmed = inv.is_confirmed || ::isatty(STDIN_FILENO) != 1;
   cli::task task(inv, {}, 10'000);
   auto shown = task.shown();  // copied, because the task is moved into the driver
   const bool json = shown.value("-o").value_or(output) == "json";

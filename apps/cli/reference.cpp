@@ -129,6 +129,9 @@ std::string command_section(cli::command_spec c) {
                     std::string(c.summary) + ".";
   if (const auto alias = cli::alias_of(c.name()); !alias.empty())
     out += " Alias: " + as_code(alias) + ".";
+  if (const auto& declared = c.declares.causes; declared.kind != cli::harm::none)
+    out += (declared.kind == cli::harm::stops ? "\n\n**Stops guests.** " : "\n\n**Destroys.** ") +
+           std::string(declared.sentence);
   return out + "\n" + flag_table(flags) + "\nExample: " + as_code(c.example) + "\n";
 }
 

@@ -194,11 +194,15 @@ func (c *client) send(ctx context.Context, endpoint string, r request, result an
 	}
 	defer response.Body.Close()
 	var answer struct {
-		Op     string
-		Result json.RawMessage
-		Error  *apiError
+		Op           string
+		Result       json.RawMessage
+		Error        *apiError
+		Consequences struct{ Sentences []string }
 	}
 	err = json.NewDecoder(io.LimitReader(response.Body, responseMaxBytes)).Decode(&answer)
+	if tried, ok := result.(*dryRun); ok {
+		tried.consequences = answer.Consequences.Sentences
+	}
 	switch status := response.StatusCode; {
 	case err == nil && answer.Error != nil:
 		return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable ||

@@ -13,6 +13,14 @@ type change struct {
 	Name        string
 	Settings    []setting
 	DeletesData bool `json:"deletes_data"` // the trash could not keep a replaced VM beside the new one
+
+	consequences []string
+}
+
+// dryRun is the result of `diff`, or of another dry run, with what would be stopped or destroyed.
+type dryRun struct {
+	Changes      []change
+	consequences []string
 }
 
 type setting struct {
@@ -31,11 +39,12 @@ func (c change) cannotRevert(a attribute) bool {
 }
 
 func (r *objectResource) diff(ctx context.Context, o, parameters object) (change, error) {
-	var plan struct{ Changes []change }
+	var plan dryRun
 	parameters["document"] = r.document(o)
 	if err := r.api.post(ctx, "diff", parameters, &plan); err != nil || len(plan.Changes) == 0 {
 		return change{}, err
 	}
+	plan.Changes[0].consequences = plan.consequences
 	return plan.Changes[0], nil
 }
 

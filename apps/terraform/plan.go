@@ -49,7 +49,25 @@ type planner struct {
 
 // planDeletion fails before Terraform has deleted anything that depends on the object.
 func (p *planner) planDeletion(ctx context.Context) error {
-	return ignoring(p.checkDeletion(ctx, p.prior), "not_found", "permission_denied")
+	if err := p.checkDeletion(ctx, p.prior); err != nil {
+		return ignoring(err, "not_found", "permission_denied")
+	}
+	var tried dryRun
+	parameters := p.parameters(p.prior)
+	parameters["dry_run"] = true
+	// A refusal, as of a disk that has yet to be detached, still has the command's own sentence.
+	if err := p.api.post(ctx, p.DeletePath, parameters, &tried); codeOf(err) == "invalid_state" && p.Noun == "vm" {
+		parameters["now"] = true // as deleteVM does
+		_ = p.api.post(ctx, p.DeletePath, parameters, &tried)
+	}
+	p.warnOfConsequences("deleting", tried.consequences)
+	return nil
+}
+
+func (p *planner) warnOfConsequences(doing string, sentences []string) {
+	if len(sentences) > 0 {
+		p.out.Diagnostics.AddWarning(doing+" "+p.label(p.prior)+" has consequences", strings.Join(sentences, "\n"))
+	}
 }
 
 func (p *planner) planCreation(ctx context.Context) error {
@@ -160,6 +178,7 @@ func (p *planner) planUpdate(ctx context.Context, declared object, found change)
 		return err
 	}
 	p.warnOf(err)
+	p.warnOfConsequences("changing", tried.consequences)
 	for _, s := range tried.Settings {
 		if s.NeedsRestart != "no" {
 			p.out.Diagnostics.Append(restartWarning(p.label(p.next), s, mayRestart))

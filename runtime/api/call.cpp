@@ -3,7 +3,6 @@
 #include <map>
 #include <utility>
 
-#include "messages/schema/cluster.pb.h"
 #include "runtime/api/idempotency.hpp"
 #include "runtime/api/responses.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
@@ -19,12 +18,6 @@ using cli::task;
 
 constexpr std::uint32_t default_timeout_ms = 10'000;
 constexpr std::uint64_t default_wait_ms = 60'000;
-
-client::request dry_run_of(const client::request& command) {
-  pb::Query q;
-  q.set_trial(std::string(command.body.text()));
-  return cli::build::make_request(frame_kind::query, q, {.timeout_ms = command.timeout_ms});
-}
 
 class call final : public exchange {
  public:
@@ -102,12 +95,14 @@ class call final : public exchange {
   }
 
   void send(client::request r) {
+    // The cluster cannot try a change of its members, so that has only its declared consequence.
+    if (plan_.parsed.dry_run && r.kind == frame_kind::admin) return end({});
     // If-Match is for the command's first log entry, which changes the revision itself.
     if (cli::build::appends_to_log(r))
       r = cli::build::with_conditions(std::move(r), std::exchange(command().conditions, {}));
     const bool is_dry_run = plan_.parsed.dry_run && cli::build::appends_to_log(r);
-    ask(is_dry_run ? dry_run_of(r) : r, [this, is_dry_run,
-                                         which = requests_sent_++](const client::reply& answer) {
+    ask(is_dry_run ? cli::build::dry_run_of(r) : r, [this, is_dry_run, which = requests_sent_++](
+                                                        const client::reply& answer) {
       // Stop after the dry-run entry: later steps would see a state in which nothing has changed.
       if (is_dry_run && command().spec->act != cli::action::several && !cli::is_vm_batch(command()))
         if (auto dry_run_result = result_of(answer); dry_run_result.ok())

@@ -9,6 +9,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/stacks/stack_file.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
+#include "runtime/cli/core/confirmation.hpp"
 #include "runtime/model/known_images.hpp"
 
 namespace blixard::api {
@@ -41,6 +42,10 @@ constexpr std::string_view document_template = R"json({
       "Failed": {"description": "the command failed (op: fail), or its outcome is unknown (op: info)",
         "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Failure"}}}}},
     "schemas": {
+      "Consequences": {"type": "object", "required": ["kind", "sentences"],
+        "description": "what the command of a dry run would stop or destroy; absent if it is harmless",
+        "properties": {"kind": {"type": "string", "enum": ["stops", "destroys"]},
+          "sentences": {"type": "array", "items": {"type": "string"}}}},
       "Error": {"type": "object", "required": ["code", "message"], "properties": {
         "code": {"type": "string", "enum": []}, "message": {"type": "string"},
         "hint": {"type": "string"}, "retry_after_ms": {"type": "integer"}}}}}})json";
@@ -127,6 +132,7 @@ json envelope_of(const json& result) {
            {"result", failed ? any_object() : result},
            {"warnings", {{"type", "array"}, {"items", {{"type", "string"}}}}},
            {"notes", {{"type", "array"}, {"items", {{"type", "string"}}}}}};
+  all["consequences"] = schema_named("Consequences");
   const auto vm = schema_named("Vm");
   if (failed || result == vm || (result.contains("anyOf") && result["anyOf"].front() == vm)) {
     all["rescue"] = schema_named("Rescue");
@@ -155,6 +161,20 @@ json responses_of(route::kind type, const json& result) {
   return out;
 }
 
+/// `only_with` and `not_with` name parameters. See cli::consequence.
+json consequence_of(const cli::command_spec& c) {
+  const auto& declared = c.declares.causes;
+  json out{{"kind", name_of(declared.kind)}};
+  if (declared.kind == cli::harm::none) return out;
+  out["sentence"] = declared.sentence;
+  for (const auto& flag : cli::split_choices(declared.only_with))
+    out["only_with"].push_back(cli::key_of_flag(flag));
+  for (const auto& flag : cli::split_choices(declared.not_with))
+    out["not_with"].push_back(cli::key_of_flag(flag));
+  if (cli::takes_yes(c)) out["asks"] = declared.asks == cli::asking::by_name ? "name" : "yes";
+  return out;
+}
+
 json operation_of(const route& r, const result_schemas& results) {
   auto id = r.path.substr(std::string_view("/v1/").size());
   std::ranges::replace(id, '/', '_');
@@ -167,6 +187,7 @@ json operation_of(const route& r, const result_schemas& results) {
   if (!follows) out["x-usage"] = cli::usage_of(*r.spec);
   if (auto name = r.spec->name(); !follows) out["x-command"] = std::move(name);
   if (const auto level = r.spec->declares.level) out["x-feature-level"] = *level;
+  if (!r.reads) out["x-consequence"] = consequence_of(*r.spec);
   if (r.has_file()) out["x-file-argument"] = r.file_at;
   out["parameters"] = r.reads || uploads ? parameters_of(r)
                                          : json::array({reference_to("parameters/IdempotencyKey")});

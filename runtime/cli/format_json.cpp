@@ -1,9 +1,12 @@
 // Renders a command's result as JSON, one object per line. Fields may be added but never removed.
 // Each resource defines the format of its own answers (resource.hpp).
+#include <algorithm>
+
 #include "runtime/cli/commands/cluster/event.hpp"
 #include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/vm_migrate.hpp"
+#include "runtime/cli/core/confirmation.hpp"
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/quantities.hpp"
 #include "runtime/cli/core/resource.hpp"
@@ -71,6 +74,16 @@ json each_json(const std::vector<command_result>& each, const invocation* inv) {
   return {{"vms", std::move(out)}};
 }
 
+void add_consequences(const command_result& r, const invocation& inv, json& to) {
+  const auto is_tried = [](const command_result& one) {
+    return one.answer && one.answer->has_consequences();
+  };
+  if (!inv.has("--dry-run") && !is_tried(r) && !(r.each && std::ranges::any_of(*r.each, is_tried)))
+    return;
+  if (const auto all = consequences_of(inv, r); all.kind != harm::none)
+    to["consequences"] = {{"kind", name_of(all.kind)}, {"sentences", all.sentences}};
+}
+
 json result_json(const command_result& r, const invocation* inv) {
   if (r.each) return each_json(*r.each, inv);
   if (r.disks) return disks_json(*r.disks);
@@ -97,6 +110,7 @@ json json_of(const command_result& r, const invocation* inv) {
   if (!r.warnings.empty()) out["warnings"] = r.warnings;
   if (!r.notes.empty()) out["notes"] = r.notes;
   if (inv != nullptr && inv->spec != nullptr && inv->has("--dry-run")) out["dry_run"] = true;
+  if (inv != nullptr && inv->spec != nullptr) add_consequences(r, *inv, out);
   if (r.answer && r.answer->has_migration())
     out["migration"] = migration_preview_json(r.answer->migration());
   add_node_warnings(r, out);

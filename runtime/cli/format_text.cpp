@@ -7,6 +7,7 @@
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/vm_migrate.hpp"
 #include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/confirmation.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/quantities.hpp"
 #include "runtime/cli/core/resource.hpp"
@@ -126,7 +127,9 @@ std::string render_failure(const command_result& r, const invocation* inv) {
   return for_terminal(out);
 }
 
-std::string render_text(const command_result& r, const invocation& inv, std::size_t columns) {
+namespace {
+
+std::string result_text(const command_result& r, const invocation& inv, std::size_t columns) {
   if (r.each) return each_text(*r.each, inv) + r.footer;
   if (r.answer && r.answer->has_migration())
     return migration_preview_text(r.answer->migration(), inv);
@@ -139,6 +142,13 @@ std::string render_text(const command_result& r, const invocation& inv, std::siz
   const auto* shown = view_of(static_cast<int>(r.answer->result_case()), &inv);
   return (shown == nullptr ? done_text(r, inv) : shown->text(r, inv, columns)) + r.footer +
          node_warnings_text(r);
+}
+
+}  // namespace
+
+std::string render_text(const command_result& r, const invocation& inv, std::size_t columns) {
+  const bool is_tried = r.ok() && inv.has("--dry-run");
+  return (is_tried ? consequences_text(inv, r) : "") + result_text(r, inv, columns);
 }
 
 }  // namespace blixard::cli

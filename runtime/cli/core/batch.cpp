@@ -1,7 +1,7 @@
 // Runs one command for several VMs, as in `vm stop a b c`, `vm delete --label tier=test` or
 // `vm create job-{1..50}`.
 //
-//   [list, page by page] ─► names ─► [confirm deletion] ─► one task per VM ─► combined result
+//   [list, page by page] ─► names ─► [a confirmation]   ─► one task per VM ─► combined result
 //                                                          up to 32 in parallel
 //
 // Every VM is attempted, even if others fail. If any VM fails, the command fails with the first
@@ -11,14 +11,16 @@
 #include <limits>
 #include <map>
 #include <unordered_set>
+#include <utility>
 
-#include "messages/domain/firmware.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/confirmation.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
+#include "runtime/describe/consequence_limit.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -43,7 +45,6 @@ class vm_batch final : public procedure {
     for (const auto& name : inv_.args)
       if (seen.insert(name).second) names_.push_back(name);
     if (selects_by_label(inv_)) label_pages_.emplace(label_query(inv_));
-    awaits_vm_ = inv_.spec->act == action::several && !label_pages_ && names_.size() == 1;
     per_vm_.spec = inv_.spec;
     per_vm_.flags = inv_.flags;
     per_vm_.nodes = inv_.nodes;
@@ -52,18 +53,16 @@ class vm_batch final : public procedure {
     per_vm_.flags.erase("--timeout");
     per_vm_.flags.erase("--wait");
     per_vm_.is_level_checked = true;
-    // The batch is confirmed once, as a whole.
-    if (inv_.spec->verb == "delete") per_vm_.flags["--yes"] = {""};
+    per_vm_.is_confirmed = true;
   }
 
   task::step start(task_clock now) override {
     deadline_ = deadline(now, timeout_ms_);
-    if (awaits_vm_) return fetch_vm(now);
     return label_pages_ ? request_page(now) : confirm(now);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    if (std::exchange(awaits_vm_, false)) return classify_disks(result_of(r), now);
+    if (confirmation_) return confirming(confirmation_->on_reply(r, now, 0), now);
     if (!label_pages_) {
       const auto [vm_task, task_request] = requests_.at(which);
       task::step out{.what = kind::send};
@@ -95,9 +94,7 @@ class vm_batch final : public procedure {
   }
 
   task::step on_confirmation(bool yes, task_clock now) override {
-    if (!yes) return finish_with(make_error(errc::cancelled, "nothing was done"));
-    deadline_ = deadline(now, timeout_ms_);  // the wait for confirmation does not count
-    return start_more_tasks({.what = kind::send}, now);
+    return confirming(confirmation_->on_confirmation(yes, now), now);
   }
 
  private:
@@ -108,33 +105,6 @@ class vm_batch final : public procedure {
     std::uint64_t timer_ms = never;
     std::size_t requests_sent = 0;  // number of requests that the task has sent
   };
-
-  /// Fetches the only named VM, to find out whether deleting it would lose data.
-  task::step fetch_vm(task_clock now) {
-    requests_.emplace_back();  // keeps the request numbers aligned; no task owns this request
-    request_context c;
-    c.now_ms = now.wall_ms;
-    c.timeout_ms = deadline_.left_ms(now);
-    auto r = build::vm_show(command_for(names_[0]), c);
-    return send_one(std::move(r));
-  }
-
-  /// Sorts the VM's disks into those that are deleted with the VM and attached disks, which
-  /// are kept.
-  task::step classify_disks(const command_result& vm, task_clock now) {
-    if (!vm.ok() && vm.failure.code != errc::not_found) return finish_with(vm);
-    would_lose_disk_ = false;
-    for (int i = 0; vm.ok() && i < vm.answer->vm().disks_size(); ++i) {
-      const auto& disk = vm.answer->vm().disks(i);
-      if (is_firmware(disk)) continue;
-      const bool is_still_an_image = !disk.base().empty() && disk.format().empty();
-      if (!disk.name().empty() && !is_still_an_image)
-        kept_disks_.push_back(disk.name());
-      else
-        would_lose_disk_ = would_lose_disk_ || disk.image().empty();
-    }
-    return confirm(now);
-  }
 
   task::step request_page(task_clock now) {
     requests_.emplace_back();  // no task owns this request
@@ -148,20 +118,25 @@ class vm_batch final : public procedure {
                       "specify the VMs by name, or add another --label");
   }
 
-  /// Asks the user to confirm a deletion, unless it affects only one VM that has no disk to lose.
   task::step confirm(task_clock now) {
-    const bool asks = needs_confirmation(inv_, caller_) && !names_.empty() && would_lose_disk_;
-    if (!asks) return start_more_tasks({.what = kind::send}, now);
+    if (!needs_confirmation(inv_) || names_.empty())
+      return start_more_tasks({.what = kind::send}, now);
     name_list listed_names;
-    for (const auto& name : names_) listed_names.add(name);
-    task::step out{.what = kind::ask};
-    const std::string disks = names_.size() == 1 ? "its disk?" : "their disks?";
-    std::string kept;
-    for (const auto& name : kept_disks_)
-      kept += (kept.empty() ? " Attached disks are kept: " : ", ") + name;
-    out.question = "Delete " + listed_names.text() + (inv_.has("--now") ? " permanently" : "") +
-                   (inv_.has("--keep-disk") ? ", and keep " : ", with ") + disks + kept;
-    return out;
+    std::vector<invocation> tried;
+    for (const auto& name : names_) {
+      listed_names.add(name);
+      if (std::cmp_less(tried.size(), consequences_max)) tried.push_back(command_for(name));
+    }
+    confirmation_ = make_confirmation({inv_, timeout_ms_}, std::move(tried), listed_names.text());
+    return confirming(confirmation_->start(now), now);
+  }
+
+  task::step confirming(task::step next, task_clock now) {
+    requests_.resize(requests_.size() + next.send.size());  // no task owns these
+    if (next.what != kind::finish || !next.result->ok()) return next;
+    confirmation_.reset();
+    deadline_ = deadline(now, timeout_ms_);  // the wait for the answer does not count
+    return start_more_tasks({.what = kind::send}, now);
   }
 
   /// Returns the command for a single VM of the batch.
@@ -226,9 +201,7 @@ class vm_batch final : public procedure {
   deadline deadline_;
   std::optional<pages> label_pages_;  // set while --label is being resolved
   std::vector<std::string> names_;
-  bool awaits_vm_ = false;               // waiting for the details of the only named VM
-  bool would_lose_disk_ = true;          // false once it is known that no disk would be lost
-  std::vector<std::string> kept_disks_;  // that VM's attached disks, which are kept
+  std::unique_ptr<procedure> confirmation_;
   std::map<std::size_t, running_task> running_;  // by index in names_
   std::size_t started_ = 0;
   std::vector<command_result> results_;  // by index in names_
@@ -237,10 +210,6 @@ class vm_batch final : public procedure {
 };
 
 }  // namespace
-
-bool needs_confirmation(const invocation& inv, caller who) {
-  return who == caller::person && inv.spec->verb == "delete" && !inv.has("--yes");
-}
 
 tl::expected<bool, error> targets_several_vms(const invocation& inv) {
   const bool labels = inv.has("--label");

@@ -72,6 +72,12 @@ bool appends_to_log(const request& r) noexcept {
 }
 
 // Protobuf merges messages that are concatenated.
+request dry_run_of(const request& command) {
+  pb::Query q;
+  q.set_trial(std::string(command.body.text()));
+  return make_request(frame_kind::query, q, {.timeout_ms = command.timeout_ms});
+}
+
 request with_conditions(request r, const command_conditions& conditions, std::int64_t now_ms) {
   pb::Command more;
   more.set_time_ms(now_ms);

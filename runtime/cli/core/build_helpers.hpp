@@ -28,6 +28,8 @@ using checked = tl::expected<void, error>;
 [[nodiscard]] request propose(frame_kind kind, pb::Command& command, const request_context& c);
 
 [[nodiscard]] bool appends_to_log(const request& r) noexcept;
+/// Turns a request that appends to the log into its dry run.
+[[nodiscard]] request dry_run_of(const request& command);
 /// Adds the conditions to a request that appends to the log. A `now_ms` other than 0 replaces its
 /// time.
 [[nodiscard]] request with_conditions(request r, const command_conditions& conditions,

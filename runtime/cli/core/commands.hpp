@@ -128,6 +128,9 @@ struct invocation {
   std::vector<std::string> fields = {};
   /// Set for the parts of a command whose feature level has been checked as a whole.
   bool is_level_checked = false;
+  /// Set if nobody is to be asked: for a program, without a terminal, and for the parts of a
+  /// command that has been confirmed as a whole.
+  bool is_confirmed = false;
 
   [[nodiscard]] bool has(std::string_view flag) const;
   /// Returns the last value of a flag, or nullopt if the flag is not given.
@@ -173,10 +176,60 @@ struct wait_spec {
   std::unique_ptr<procedure> (*follow)(const procedure_plan&, const command_result&) = nullptr;
 };
 
+enum class harm : std::uint8_t {
+  none,
+  stops,     // it interrupts guests
+  destroys,  // it deletes or overwrites data, an object or somebody's access
+};
+/// Returns "harmless", "stops" or "destroys".
+[[nodiscard]] constexpr std::string_view name_of(harm kind) noexcept {
+  return kind == harm::none ? "harmless" : kind == harm::stops ? "stops" : "destroys";
+}
+
+/// How a command with the flag --yes asks a person.
+enum class asking : std::uint8_t {
+  always,
+  if_found,   // not if the dry run for its one VM finds no harm of the declared kind
+  by_name,    // always, and the web UI has the user type a name
+  with_plan,  // its procedure asks, after it has shown a plan
+};
+
+/// The worst that a command can do. Every interface shows `sentence`, and what a dry run adds to it
+/// (confirmation.hpp).
+struct consequence {
+  harm kind = harm::none;
+  std::string_view sentence = {};
+  std::string_view only_with = {};  // "--a|--b": without these flags, the command is harmless
+  std::string_view not_with = {};   // with one of these flags, it is harmless
+  asking asks = asking::always;
+  /// Renders the result of the dry run, for the question.
+  std::string (*details)(const command_result&) = nullptr;
+
+  consequence with(std::string_view flags) { return set(only_with, flags); }
+  consequence unless(std::string_view flags) { return set(not_with, flags); }
+  consequence asked(asking how) { return set(asks, how); }
+  consequence showing(decltype(details) render) { return set(details, render); }
+
+ private:
+  template <class Member>
+  consequence set(Member& member, const Member& value) {
+    member = value;
+    return *this;
+  }
+};
+inline constexpr consequence harmless{};
+[[nodiscard]] constexpr consequence stops(std::string_view sentence) {
+  return {harm::stops, sentence};
+}
+[[nodiscard]] constexpr consequence destroys(std::string_view sentence) {
+  return {harm::destroys, sentence};
+}
+
 /// What a command declares for programs. The HTTP routes and the OpenAPI document depend on this
 /// and on the command's arguments and flags, and never on how its help is worded.
 struct contract {
   impact kind;
+  consequence causes;
   std::string_view result = {};  // the name of its schema (runtime/api/result_schemas.cpp)
   bool has_dry_run = true;       // only for impact::log_entry
   /// The feature level that `task` checks first, if the previous release lacks it. Its nodes would
@@ -189,10 +242,14 @@ struct contract {
   std::optional<std::size_t> download = {};
 
   // The rows of the command table write a contract as `contract::read("Vm").waits()`.
-  static contract local() { return {impact::local}; }
-  static contract read(std::string_view schema = {}) { return {impact::read, schema}; }
-  static contract change(std::string_view schema = {}) { return {impact::change, schema}; }
-  static contract log_entry(std::string_view schema = {}) { return {impact::log_entry, schema}; }
+  static contract local() { return {impact::local, harmless}; }
+  static contract read(std::string_view schema = {}) { return {impact::read, harmless, schema}; }
+  static contract change(const consequence& worst, std::string_view schema = {}) {
+    return {impact::change, worst, schema};
+  }
+  static contract log_entry(const consequence& worst, std::string_view schema = {}) {
+    return {impact::log_entry, worst, schema};
+  }
   contract without_dry_run() { return set(has_dry_run, false); }
   contract needs(std::uint32_t at_least) { return set(level, at_least); }
   contract with(const wait_spec& how) { return set(wait, how); }

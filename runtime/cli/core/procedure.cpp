@@ -60,39 +60,6 @@ class watch_procedure final : public procedure {
   std::size_t sent_before_run_ = 0;  // requests sent by earlier runs
 };
 
-class confirmation final : public procedure {
- public:
-  confirmation(const procedure_plan& plan, std::string question)
-      : inv_(plan.inv),
-        timeout_ms_(plan.timeout_ms),
-        op_(plan.op),
-        question_(std::move(question)) {}
-
-  task::step start(task_clock now) override {
-    if (const auto valid = request_at(now); !valid) return finish_with(valid.error());
-    return {.what = kind::ask, .question = printable(question_)};
-  }
-  task::step on_confirmation(bool yes, task_clock now) override {
-    return yes ? send_one(request_at(now))
-               : finish_with(make_error(errc::cancelled, "nothing was done"));
-  }
-  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
-    return finish_with(result_of(r));
-  }
-
- private:
-  [[nodiscard]] tl::expected<request, error> request_at(task_clock now) const {
-    return inv_.spec->build(
-        inv_,
-        {.now_ms = now.wall_ms, .client = op_.client, .seq = op_.seq, .timeout_ms = timeout_ms_});
-  }
-
-  const invocation inv_;
-  const std::uint32_t timeout_ms_;
-  const operation_id op_;
-  const std::string question_;
-};
-
 /// Filters the lists whose queries have no tenant. An image without a tenant belongs to all.
 pb::Answer only_of_tenant(pb::Answer all, std::string_view name) {
   const auto keep = [name](auto& items, auto tenant_of_item) {
@@ -141,11 +108,6 @@ std::unique_ptr<procedure> make_procedure(const procedure_plan& plan) {
   if (spec.steps != nullptr) return spec.steps(plan);
   const bool several = spec.act == action::several && targets_several_vms(plan.inv).value_or(false);
   return several ? make_several(plan) : nullptr;
-}
-
-std::unique_ptr<procedure> make_confirmation(const procedure_plan& plan, std::string question) {
-  if (plan.who != caller::person || plan.inv.has("--yes")) return nullptr;
-  return std::make_unique<confirmation>(plan, std::move(question));
 }
 
 std::unique_ptr<procedure> make_watch(const procedure_plan& plan, std::uint32_t pause_ms) {

@@ -57,12 +57,6 @@ struct procedure_plan {
 /// Returns null if the command needs no procedure: it sends one request, or polls with one.
 [[nodiscard]] std::unique_ptr<procedure> make_procedure(const procedure_plan& plan);
 
-/// Asks a person before the command's one request is sent. Returns null for a program, or with
-/// --yes.
-[[nodiscard]] std::unique_ptr<procedure> make_confirmation(const procedure_plan& plan,
-                                                           std::string question);
-/// Returns true if the user must confirm the command before it runs.
-[[nodiscard]] bool needs_confirmation(const invocation& inv, caller who);
 /// For `vm start` and similar commands: returns true if the command has several names or --label.
 /// Fails if it has neither names nor --label, or both.
 [[nodiscard]] tl::expected<bool, error> targets_several_vms(const invocation& inv);

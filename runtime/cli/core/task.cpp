@@ -8,6 +8,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/confirmation.hpp"
 #include "runtime/cli/core/node_names.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/quantities.hpp"
@@ -83,6 +84,7 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who
       act_(typed_command_.spec->act),
       op_(std::move(op)),
       caller_(who) {
+  if (who == caller::program) typed_command_.is_confirmed = true;
   // These commands wait for a person, and --wait asks for the same.
   if (const auto& wait = typed_command_.spec->declares.wait;
       typed_command_.has("--wait") && !wait.states.empty() && wait.follow == nullptr)
@@ -119,6 +121,7 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, caller who
   if (!shown_command_.has("-o") && typed_command_.has("-o"))
     shown_command_.flags["-o"] = typed_command_.flags["-o"];
   shown_command_.nodes = typed_command_.nodes;
+  shown_command_.is_confirmed = typed_command_.is_confirmed;
   if (const auto ok = resolve_node_names(shown_command_.names(), shown_command_); !ok)
     flag_error_ = ok.error();
   const auto run_timeout_ms =
@@ -136,10 +139,13 @@ void task::select_procedure(const invocation& inv) {
     if (const auto ok = targets_several_vms(inv); !ok) flag_error_ = ok.error();
   if (!flag_error_)
     procedure_ = make_procedure({.inv = inv, .timeout_ms = timeout_ms_, .who = caller_, .op = op_});
+  // A batch asks once it has the names.
+  if (op_.client.empty() && needs_confirmation(inv) && !is_vm_batch(inv))
+    confirmation_ = make_confirmation({.inv = inv, .timeout_ms = timeout_ms_});
   if (op_.client.empty() || !procedure_) return;
   const auto built = inv.spec->build(inv, {});
   if (built && built->kind == frame_kind::admin) procedure_.reset();  // ask() rejects the command
-  if ((act_ == action::several && needs_confirmation(inv, caller_)) || is_vm_batch(inv))
+  if (is_vm_batch(inv))
     flag_error_ = make_error(errc::unsupported,
                              inv.spec->name() + " for several VMs does not accept client and seq",
                              "send a separate command with its own seq for each VM");
@@ -154,7 +160,7 @@ task::step task::start(task_clock now) {
   }
   if (act_ == action::selftest)  // shell::run_task() runs it instead
     return finish(result_of(make_error(errc::unsupported, "this client cannot run a self-test")));
-  auto first = procedure_ ? with_notes(procedure_->start(now)) : ask(now);
+  auto first = confirmation_ ? confirming(confirmation_->start(now), now) : begin(now);
   if (first.what == step::kind::finish) return first;
   for (const auto& warning : unit_warnings(shown_command_))
     first.note += (first.note.empty() ? "" : "; ") + warning;
@@ -165,6 +171,18 @@ task::step task::start(task_clock now) {
   held_ = std::move(first);
   sent_ = sent_before_procedure_ = 1;
   return check;
+}
+
+task::step task::begin(task_clock now) {
+  return procedure_ ? with_notes(procedure_->start(now)) : ask(now);
+}
+
+task::step task::confirming(step next, task_clock now) {
+  if (next.what != step::kind::finish || !next.result->ok()) return next;
+  confirmation_.reset();
+  sent_before_procedure_ = sent_;
+  deadline_ms_ = now.mono_ms + timeout_ms_;  // the wait for the answer does not count
+  return begin(now);
 }
 
 task::step task::on_level(command_result status, task_clock now) {
@@ -247,6 +265,7 @@ task::step task::ask(task_clock now) {
 task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
   ++answered_;
   if (held_) return on_level(result_of(r), now);
+  if (confirmation_) return with_waiting(confirming(confirmation_->on_reply(r, now, 0), now), now);
   if (!procedure_) return with_waiting(on_own_reply(result_of(r), now), now);
   which -= std::min(which, sent_before_procedure_);
   return with_waiting(with_notes(procedure_->on_reply(r, now, which)), now);
@@ -280,16 +299,18 @@ task::step task::on_timer(task_clock now) {
 }
 
 task::step task::on_confirmation(bool yes, task_clock now) {
+  if (confirmation_)
+    return with_waiting(confirming(confirmation_->on_confirmation(yes, now), now), now);
   return with_waiting(procedure_ ? with_notes(procedure_->on_confirmation(yes, now)) : ask(now),
                       now);
 }
 
 std::string task::background_hint() const {
-  return procedure_ ? procedure_->background_hint() : std::string{};
+  return procedure_ && !confirmation_ ? procedure_->background_hint() : std::string{};
 }
 
 std::vector<request> task::cleanup_requests() {
-  return procedure_ ? procedure_->cleanup_requests() : std::vector<request>{};
+  return procedure_ && !confirmation_ ? procedure_->cleanup_requests() : std::vector<request>{};
 }
 
 task::step task::on_wait_reply(command_result r, task_clock now) {

@@ -8,8 +8,9 @@
 //
 // Most commands are a single request. `wait vm` polls until a phase is reached, and `vm logs
 // --follow` polls forever and produces partial results. Anything more complex is delegated to a
-// procedure (procedure.hpp). ctl, JSON lines (many tasks in parallel) and the shell all drive this
-// same state machine. Times are milliseconds on any monotonic clock that the driver chooses.
+// procedure (procedure.hpp). A person may first be asked to confirm (confirmation.hpp). ctl, JSON
+// lines (many tasks in parallel) and the shell all drive this same state machine. Times are
+// milliseconds on any monotonic clock that the driver chooses.
 #pragma once
 
 #include <cstdint>
@@ -86,6 +87,9 @@ class task {
 
  private:
   void select_procedure(const invocation& inv);
+  [[nodiscard]] step begin(task_clock now);
+  /// Passes on a step of the confirmation, and begins the command when that has succeeded.
+  [[nodiscard]] step confirming(step next, task_clock now);
   [[nodiscard]] step on_level(command_result status, task_clock now);
   [[nodiscard]] step on_own_reply(command_result result, task_clock now);
   /// Applies --wait and --no-wait to a step, and counts its requests.
@@ -108,9 +112,10 @@ class task {
   operation_id op_;
   std::uint32_t timeout_ms_;
   caller caller_;
-  std::unique_ptr<procedure> procedure_;  // if set, handles all steps
-  std::optional<step> held_;              // the first step, until the feature level is known
-  std::size_t sent_ = 0;                  // requests so far
+  std::unique_ptr<procedure> confirmation_;  // if set, handles all steps before the command's own
+  std::unique_ptr<procedure> procedure_;     // if set, handles all steps
+  std::optional<step> held_;                 // the first step, until the feature level is known
+  std::size_t sent_ = 0;                     // requests so far
   std::size_t answered_ = 0;
   std::size_t sent_before_procedure_ = 0;
   bool is_following_ = false;  // the command has succeeded, and --wait follows its work

@@ -198,7 +198,9 @@ class quiet_runner final : public cli::command_runner {
       quiet.interrupted = [this] { return is_interrupted(); };
       quiet.stop_fd = hooks_.stop_fd;
     }
-    return driver(port_, task(command, {}, 10'000), quiet).run();
+    auto confirmed = command;
+    confirmed.is_confirmed = true;
+    return driver(port_, task(std::move(confirmed), {}, 10'000), quiet).run();
   }
   bool is_interrupted() override { return wait_for_interruption(0); }
   void show_progress(const std::string& text) override {

@@ -336,6 +336,8 @@ class shell {
     inv = cli::adapt_to_output({.json = json_only_, .terminal = out_is_terminal_}, std::move(inv));
     if (const auto ok = resolve_nodes(port_, inv); !ok) return report_error(ok.error());
     const bool watch = inv.spec->act == action::watch;
+    if (terminal_ == nullptr && (options_.in != stdin || ::isatty(STDIN_FILENO) != 1))
+      inv.is_confirmed = true;
     task t(std::move(inv), {}, options_.timeout_ms);
     const bool endless = t.endless();
     auto shown = t.shown();  // copied, because the task is moved into the driver

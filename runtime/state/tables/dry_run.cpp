@@ -216,19 +216,25 @@ machine machine::scratch_copy() const {
 
 pb::Answer machine::dry_run(const pb::Command& command) && {
   const auto index = t_->applied;
-  const auto before = command.has_vm_move() ? scratch_tables(*t_) : nullptr;
+  const auto before = scratch_tables(*t_);
   auto out = try_command(*t_, command);
   // After any other error, the caller may not be allowed to know about the VM.
   if (const auto code = static_cast<errc>(out.error());
-      before && (out.error() == 0 || code == errc::unplaceable || code == errc::invalid_state))
+      command.has_vm_move() &&
+      (out.error() == 0 || code == errc::unplaceable || code == errc::invalid_state))
     *out.mutable_migration() = migration_preview(*before, command);
+  if (out.error() == 0)
+    *out.mutable_consequences() = consequences_between(*before, *t_, command.who(), out);
   out.set_index(index.value());
   return out;
 }
 
 pb::Answer machine::dry_run(const std::vector<pb::Command>& commands) && {
   const auto index = t_->applied;
+  const auto before = scratch_tables(*t_);
   auto out = try_commands(*t_, commands);
+  if (out.error() == 0 && !commands.empty())
+    *out.mutable_consequences() = consequences_between(*before, *t_, commands[0].who(), out);
   out.set_index(index.value());
   return out;
 }

@@ -18,6 +18,12 @@ namespace blixard::state {
 /// needs its space.
 [[nodiscard]] pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> commands);
 
+/// Returns what has stopped and what is lost in `after`, a copy of `before` to which commands were
+/// applied. `answer` is that of the last one. Defined in rules/consequences.cpp.
+[[nodiscard]] pb::Consequences consequences_between(const machine::tables& before,
+                                                    const machine::tables& after,
+                                                    const pb::Who& caller,
+                                                    const pb::Answer& answer);
 /// Fills in pb::Rule.warning for the response to `rule create`.
 /// Defined in rules/network/firewall_rules.cpp.
 void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule);

@@ -29,8 +29,8 @@ struct machine::tables {
   pb::Who who;                     // its caller
   permissions caller_permissions;  // the caller's permissions
   bool has_pending_event =
-      false;                 // `scratch` holds that command, and its event is not yet recorded
-  missing_role denied_role;  // the missing role, if the command was refused for that
+      false;                   // `scratch` holds that command, and its event is not yet recorded
+  missing_role denied_role;    // the missing role, if the command was refused for that
   std::uint64_t workflow = 0;  // the workflow of which the command is a step, or 0
   std::uint64_t next_vm_id = 1;
   all_tables all;

@@ -48,7 +48,7 @@ class Revocation(Case):
             refused = self.terminal(*words)
             self.assertRegex(self.answer(refused, "n"),
                              f"(?s)will be revoked.*{bob['id']} +bob .* ci with token {ci['id']}")
-            refused.expect("nothing was revoked")
+            refused.expect("nothing was done")
         self.assertEqual(self.works(eve, ci, bob, other), [True] * 4)
 
         agreed = self.terminal("access", "offboard", "eve", "--keep", ci["id"])

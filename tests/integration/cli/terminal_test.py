@@ -256,7 +256,7 @@ class Terminal(unittest.TestCase):
                 "--memory", "16M", "--command", "true")
         shell = self.shell()
         shell.sendline("vm delete one two")
-        shell.expect(r"Delete one, two, with their disks\? \[y/N\] ")
+        shell.expect(r"Run `vm delete one, two`\? \[y/N\] ")
         shell.sendline("n")
         shell.expect("nothing was done")
         expect_prompt(shell)
@@ -282,7 +282,7 @@ class Terminal(unittest.TestCase):
             self.shells.append(terminal)
             if typed:
                 terminal.sendline(typed)
-            terminal.expect(r"Delete left, right, with their disks\? \[y/N\] ")
+            terminal.expect(r"Run `vm delete left, right`\? \[y/N\] ")
             terminal.sendline(answer)
             terminal.expect(pexpect.EOF)
             self.assertEqual("left" in run(*ctl, "vm", "list")[1], answer != "y", line)

@@ -102,7 +102,7 @@ class Manual(ProviderCase):
         self.assertIn("0 added, 1 changed, 0 destroyed", work.apply())
         self.assertEqual([self.vm("db")[key] for key in ("labels", "pid")], [{"app": "shop"}, db["pid"]])
 
-        work.apply("-destroy")
+        self.assertIn("The system disk of VM db goes to the trash", work.apply("-destroy"))
         self.assertEqual([self.names("vm", "vms"), self.names("trash", "vms")], [[], ["db"]])
         self.assertEqual(self.nodes.ctl("disk", "show", "db-data")[1]["error"]["code"], "not_found")
 

@@ -61,6 +61,11 @@ plan:
   description: The result that C(blixard apply -o json) prints, with C(changes), C(failures) and C(notes).
   returned: unless the stack was refused or the connection was lost
   type: dict
+consequences:
+  description: The guests that would stop and the data that would be lost, as sentences.
+  returned: in check mode, if there are any
+  type: list
+  elements: str
 """
 
 CONNECTION = {"endpoints": {"type": "list", "elements": "str"}, "token": {"no_log": True}, "ca": {"type": "path"}}
@@ -96,7 +101,10 @@ def report(module: AnsibleModule, answer: dict[str, Any]) -> dict[str, Any]:
         return {"changed": False}
     # A change that has failed can have had an effect, such as a new VM that does not start.
     changes = [change for change in plan["changes"] if change["outcome"] != "skipped"]
-    return {"changed": bool(changes), "plan": plan, **({"diff": list(map(diff_of, changes))} if module._diff else {})}
+    result = {"changed": bool(changes), "plan": plan}
+    if "consequences" in answer:
+        result["consequences"] = answer["consequences"]["sentences"]
+    return result | ({"diff": list(map(diff_of, changes))} if module._diff else {})
 
 
 def main() -> None:

@@ -187,15 +187,19 @@ json quota_json(const pb::Quota& q) {
 
 const resource& quota_resource() {
   static const resource all{
-      .commands = {{"quota", "set", tenant_arg, quota_set_flags, "set a tenant's resource limits",
-                    "quota set acme --vms 50 --memory 200G", contract::log_entry(), action::request,
-                    set_quota},
-                   {"quota", "show", own_tenant_arg, stale_flag, "show a tenant's limits and usage",
-                    "quota show acme", contract::read("Quota"), action::request, show_quota},
-                   {"quota", "list", no_args, quota_list_flags, "list the tenants that have limits",
-                    "quota list", contract::read("QuotaList"), action::request, list_quotas},
-                   {"quota", "delete", tenant_arg, no_flags, "remove all limits of a tenant",
-                    "quota delete acme", contract::log_entry(), action::request, delete_quota}},
+      .commands =
+          {{"quota", "set", tenant_arg, quota_set_flags, "set a tenant's resource limits",
+            "quota set acme --vms 50 --memory 200G", contract::log_entry(harmless), action::request,
+            set_quota},
+           {"quota", "show", own_tenant_arg, stale_flag, "show a tenant's limits and usage",
+            "quota show acme", contract::read("Quota"), action::request, show_quota},
+           {"quota", "list", no_args, quota_list_flags, "list the tenants that have limits",
+            "quota list", contract::read("QuotaList"), action::request, list_quotas},
+           {"quota", "delete", tenant_arg, no_flags, "remove all limits of a tenant",
+            "quota delete acme",
+            contract::log_entry(destroys(
+                "The tenant's limits are deleted, so it can use all resources of the cluster.")),
+            action::request, delete_quota}},
       .views = {{pb::Answer::kQuotasFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
                    return quotas_text(r.answer->quotas());

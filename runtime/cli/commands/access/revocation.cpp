@@ -90,59 +90,13 @@ std::string spared_tokens_text(const pb::Offboarding& plan) {
                        plan.for_others());
 }
 
-/// Shows what the command would revoke, and asks before it is sent.
-class previewed_revocation final : public procedure {
- public:
-  explicit previewed_revocation(const procedure_plan& plan)
-      : inv_(plan.inv), op_(plan.op), timeout_ms_(plan.timeout_ms) {}
-
-  task::step start(task_clock now) override {
-    return send_one(command_at(now).and_then([&](const request& command) -> result {
-      pb::Query query;
-      query.set_trial(std::string{command.body.text()});
-      return make_request(frame_kind::query, query, {.timeout_ms = timeout_ms_});
-    }));
-  }
-
-  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
-    auto got = result_of(r);
-    if (std::exchange(has_preview_, true)) return finish_with(std::move(got));
-    if (got.ok()) return {.what = task::step::kind::ask, .question = question(got)};
-    // The command will be refused too, and only that refusal is recorded as an event.
-    if (got.failure.code == errc::permission_denied || got.failure.code == errc::not_found)
-      return send_one(command_at(now));
-    return finish_with(std::move(got));
-  }
-
-  task::step on_confirmation(bool is_confirmed, task_clock now) override {
-    return is_confirmed ? send_one(command_at(now))
-                        : finish_with(make_error(errc::cancelled, "nothing was revoked"));
-  }
-
- private:
-  [[nodiscard]] result command_at(task_clock now) const {
-    return inv_.spec->build(inv_, {now.wall_ms, op_.client, op_.seq, timeout_ms_});
-  }
-
-  [[nodiscard]] std::string question(const command_result& preview) const {
-    const auto& plan = preview.answer->offboarding();
-    auto out = titled_tokens("these tokens will be revoked:", plan.revoked());
-    for (const auto& warning : preview.answer->warnings()) out += printable(warning) + "\n";
-    out += spared_tokens_text(plan);
-    if (plan.revoked_size() > 1) out += "an admin of '*' can exempt a token with --keep ID\n";
-    return out + (inv_.spec->verb == "revoke" ? "Revoke " : "Offboard ") + printable(inv_.arg(0)) +
-           "?";
-  }
-
-  const invocation inv_;
-  const operation_id op_;
-  const std::uint32_t timeout_ms_;
-  bool has_preview_ = false;
-};
-
-std::unique_ptr<procedure> make_revocation(const procedure_plan& plan) {
-  if (plan.who != caller::person || plan.inv.has("--yes")) return nullptr;
-  return std::make_unique<previewed_revocation>(plan);
+std::string revocation_preview(const command_result& tried) {
+  const auto& plan = tried.answer->offboarding();
+  auto out = titled_tokens("these tokens will be revoked:", plan.revoked());
+  for (const auto& warning : tried.answer->warnings()) out += printable(warning) + "\n";
+  out += spared_tokens_text(plan);
+  if (plan.revoked_size() > 1) out += "an admin of '*' can exempt a token with --keep ID\n";
+  return out;
 }
 
 }  // namespace
@@ -154,10 +108,12 @@ command_spec token_revoke_command() {
           revocation_flags,
           "revoke a token, or all of a user, and those they created",
           "token revoke 7f3a9c",
-          contract::log_entry("Offboarding|Done"),
+          contract::log_entry(destroys("The token and those that were created with it stop "
+                                       "working, and cannot be brought back.")
+                                  .showing(revocation_preview),
+                              "Offboarding|Done"),
           action::request,
-          revoke_token,
-          make_revocation};
+          revoke_token};
 }
 
 command_spec access_offboard_command() {
@@ -167,10 +123,12 @@ command_spec access_offboard_command() {
           revocation_flags,
           "remove a person, their tokens, and those they created",
           "access offboard eve",
-          contract::log_entry("Offboarding"),
+          contract::log_entry(destroys("The person loses all roles, and their tokens and those "
+                                       "that they created are revoked.")
+                                  .showing(revocation_preview),
+                              "Offboarding"),
           action::request,
-          offboard_user,
-          make_revocation};
+          offboard_user};
 }
 
 std::string offboarding_text(const pb::Offboarding& done) {

@@ -12,6 +12,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/net/tls/token.hpp"
 
@@ -192,8 +193,7 @@ class with_provider_check final : public procedure {
       return send_one(make_request(frame_kind::local, query, {}));
     }
     const auto code = got.failure.code;
-    const bool has_failed = code == errc::unavailable || code == errc::invalid_state ||
-                            code == errc::timeout || code == errc::overloaded;
+    const bool has_failed = code == errc::invalid_state || is_transient_failure(got);
     if (has_failed && has_provider_)
       return finish_with(make_error(
           errc::invalid_state, got.failure.message + "; nothing was changed",
@@ -260,13 +260,16 @@ const resource& sso_resource() {
       .commands = {{"sso", "set", no_args, sso_flags,
                     "let users sign in through an OpenID Connect provider",
                     "sso set --issuer https://id.example.org --client-id blixard",
-                    contract::log_entry("Sso"), action::request, set_sso, make_sso_command},
+                    contract::log_entry(harmless, "Sso"), action::request, set_sso,
+                    make_sso_command},
                    {"sso", "show", no_args, stale_flag,
                     "show the provider, and the command to log in", "sso show",
                     contract::read("Sso"), action::request, show_sso, make_sso_command},
                    {"sso", "delete", no_args, no_flags,
                     "turn single sign-on off, and end all sessions", "sso delete",
-                    contract::log_entry(), action::request, delete_sso}},
+                    contract::log_entry(destroys("The settings are deleted, and everybody who came "
+                                                 "through the provider is signed out.")),
+                    action::request, delete_sso}},
       .views = {{pb::Answer::kSsoFieldNumber, sso_text, sso_json}}};
   return all;
 }

@@ -271,7 +271,7 @@ command_spec node_invite_command() {
           invite_flags,
           "create a join token for adding a host to the cluster",
           "node invite --count 2",
-          contract::change("Invitations"),
+          contract::change(harmless, "Invitations"),
           action::request,
           create_token,
           make_steps<token_creation>};
@@ -284,7 +284,7 @@ command_spec cluster_rekey_command() {
           no_flags,
           "replace the cluster's CA, for example after a disk theft",
           "cluster rekey",
-          contract::change(),
+          contract::change(harmless),
           action::request,
           rekey,
           make_steps<rekeying>};
@@ -321,8 +321,8 @@ json token_json(const pb::Token& t) {
 const resource& token_resource() {
   static const resource all{
       .commands = {{"token", "create", owner_arg, token_flags, "create an access token for a user",
-                    "token create alice --days 30", contract::change("NewToken"), action::request,
-                    create_token, make_steps<token_creation>},
+                    "token create alice --days 30", contract::change(harmless, "NewToken"),
+                    action::request, create_token, make_steps<token_creation>},
                    {"token", "list", no_args, token_list_flags,
                     "list access tokens, sessions and join tokens", "token list",
                     contract::read("TokenList"), action::request, list_tokens},

@@ -161,14 +161,21 @@ const resource& kv_resource() {
                         "kv get color", contract::read("Key"), action::request, kv_get},
            command_spec{"kv", "put", key_value_args, put_flags, "set the value of a key",
                         "kv put color 'dark red'",
-                        contract::log_entry("KeyVersion").without_dry_run(), action::request,
-                        kv_put},
+                        contract::log_entry(destroys("The key's present value is overwritten."),
+                                            "KeyVersion")
+                            .without_dry_run(),
+                        action::request, kv_put},
            command_spec{"kv", "cas", cas_args, no_flags,
                         "set a key to NEW if its current value is OLD", "kv cas color red blue",
-                        contract::log_entry("KeyVersion").without_dry_run(), action::request,
-                        kv_cas},
-           command_spec{"kv", "delete", key_arg, no_flags, "delete a key", "kv delete color",
-                        contract::log_entry().without_dry_run(), action::request, kv_delete},
+                        contract::log_entry(destroys("The key's present value is overwritten."),
+                                            "KeyVersion")
+                            .without_dry_run(),
+                        action::request, kv_cas},
+           command_spec{
+               "kv", "delete", key_arg, no_flags, "delete a key", "kv delete color",
+               contract::log_entry(destroys("The key and its value are deleted permanently."))
+                   .without_dry_run(),
+               action::request, kv_delete},
            command_spec{"kv", "list", prefix_arg, kv_list_flags, "list keys and values",
                         "kv list app/", contract::read("KeyList"), action::request, kv_list}},
       .views = {{pb::Answer::kKvFieldNumber,

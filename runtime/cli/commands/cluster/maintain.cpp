@@ -254,7 +254,11 @@ command_spec cluster_maintain_command() {
           maintain_flags,
           "patch and reboot all hosts, or those named, one at a time",
           "cluster maintain 2 3",
-          contract::log_entry("Maintenance").waits("done", "respond when all nodes are maintained"),
+          contract::log_entry(stops("With --allow-restarts, guests that cannot migrate live are "
+                                    "shut down and started again.")
+                                  .with("--allow-restarts|--resume"),
+                              "Maintenance")
+              .waits("done", "respond when all nodes are maintained"),
           action::request,
           cluster_maintain,
           [](const procedure_plan& plan) -> std::unique_ptr<procedure> {

@@ -307,20 +307,26 @@ const resource& node_resource() {
                         "node show 2", contract::read("Node"), action::request, node_show},
            node_top_command(),
            command_spec{"node", "cordon", node_arg, no_flags, "stop placing new VMs on a node",
-                        "node cordon 2", contract::log_entry("NodeList"), action::request,
+                        "node cordon 2", contract::log_entry(harmless, "NodeList"), action::request,
                         cordon<true>},
            command_spec{"node", "uncordon", node_arg, no_flags,
                         "allow new VMs on a cordoned node again", "node uncordon 2",
-                        contract::log_entry("NodeList"), action::request, cordon<false>},
+                        contract::log_entry(harmless, "NodeList"), action::request, cordon<false>},
            command_spec{
                "node", "drain", node_arg, drain_flags,
                "migrate all VMs and disk replicas off a node", "node drain 2",
-               contract::log_entry("NodeList").waits("empty", "respond when the node is empty"),
+               contract::log_entry(
+                   stops("Guests that cannot migrate live are shut down, and boot on other nodes."),
+                   "NodeList")
+                   .waits("empty", "respond when the node is empty"),
                action::request, node_drain<true>, make_drain},
            command_spec{
                "node", "undrain", node_arg, undrain_flags,
                "end a drain and allow new VMs on the node again", "node undrain 2",
-               contract::log_entry("NodeList")
+               contract::log_entry(stops("With --back, guests that cannot migrate live are shut "
+                                         "down, and boot on this node.")
+                                       .with("--back"),
+                                   "NodeList")
                    .waits("back", "with back=true: respond when the VMs have returned to the node"),
                action::request, node_drain<false>, make_undrain},
            node_invite_command()},

@@ -362,16 +362,20 @@ const resource& notify_resource() {
       .commands = {{"notify", "create", new_notifier_arg, notifier_flags,
                     "send what needs a person to a webhook or by mail",
                     "notify create ops --webhook https://chat.example.org/hooks/x --format slack",
-                    contract::log_entry("NotificationTarget"), action::request, create_notifier},
+                    contract::log_entry(harmless, "NotificationTarget"), action::request,
+                    create_notifier},
                    {"notify", "test", notifier_arg, no_flags,
                     "send a test message, and report whether it was accepted", "notify test ops",
-                    contract::log_entry("NotificationTarget"), action::request, act_on_notifier,
-                    make_notifier_test},
+                    contract::log_entry(harmless, "NotificationTarget"), action::request,
+                    act_on_notifier, make_notifier_test},
                    {"notify", "list", no_args, stale_flag,
                     "list notification targets and their status", "notify list",
                     contract::read("NotificationTargetList"), action::request, list_notifiers},
                    {"notify", "delete", notifier_arg, no_flags, "delete a notification target",
-                    "notify delete ops", contract::log_entry(), action::request, act_on_notifier}},
+                    "notify delete ops",
+                    contract::log_entry(destroys(
+                        "The target is deleted with its secrets, and gets no more notifications.")),
+                    action::request, act_on_notifier}},
       .views = {{pb::Answer::kNotifiersFieldNumber, notifiers_text, notifiers_json}}};
   return all;
 }

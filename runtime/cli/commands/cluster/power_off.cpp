@@ -122,16 +122,20 @@ json power_off_json(const command_result& r, const invocation* /*inv*/) {
 }  // namespace
 
 command_spec cluster_power_off_command() {
-  return {"cluster",
-          "power-off",
-          no_args,
-          power_off_flags,
-          "stop all VMs in reverse start order, until the hosts have been off",
-          "cluster power-off --yes",
-          contract::log_entry("PowerOff"),
-          action::request,
-          power_off_request,
-          make_power_off};
+  return {
+      "cluster",
+      "power-off",
+      no_args,
+      power_off_flags,
+      "stop all VMs in reverse start order, until the hosts have been off",
+      "cluster power-off --yes",
+      contract::log_entry(stops("All VMs stop, and start again only after the hosts have been off.")
+                              .unless("--cancel")
+                              .asked(asking::by_name),
+                          "PowerOff"),
+      action::request,
+      power_off_request,
+      make_power_off};
 }
 
 view power_off_view() { return {pb::Answer::kPowerOffFieldNumber, power_off_text, power_off_json}; }

@@ -211,13 +211,13 @@ const resource& problem_resource() {
                     contract::read("ProblemList"), action::request, list_problems, make_status},
                    {"problem", "silence", problem_arg, silence_flags,
                     "keep a problem, or all of a kind, out of notifications and exit codes",
-                    "problem silence node.no_kvm --for 7d", contract::log_entry(), action::request,
-                    silence_problem,
+                    "problem silence node.no_kvm --for 7d", contract::log_entry(harmless),
+                    action::request, silence_problem,
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
                       return std::make_unique<silencer>(plan);
                     }},
                    {"problem", "unsilence", problem_arg, no_flags, "end a silence",
-                    "problem unsilence node.no_kvm", contract::log_entry(), action::request,
+                    "problem unsilence node.no_kvm", contract::log_entry(harmless), action::request,
                     unsilence_problem}},
       .views = {{pb::Answer::kStatusFieldNumber, problem_list_text,
                  [](const command_result& r, const invocation*) {

@@ -210,7 +210,7 @@ command_spec cluster_rebalance_command() {
           rebalance_flags,
           "plan or make the moves that even out the nodes",
           "cluster rebalance --apply",
-          contract::change("RebalancePlan"),
+          contract::change(harmless, "RebalancePlan"),
           action::request,
           cluster_rebalance,
           make_rebalance};

@@ -253,7 +253,10 @@ const resource& task_resource() {
                     "show a task's progress and what it is waiting for", "task show 1431",
                     contract::read("Task"), action::request, show_task},
                    {"task", "cancel", task_arg, no_flags, "cancel a running task",
-                    "task cancel 1431", contract::log_entry(), action::request, cancel_task}},
+                    "task cancel 1431",
+                    contract::log_entry(
+                        destroys("The task ends, and what it has left unfinished is given up.")),
+                    action::request, cancel_task}},
       .views = {{pb::Answer::kTasksFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    const auto& tasks = r.answer->tasks();

@@ -397,8 +397,9 @@ invocation adapt_to_output(output to, invocation inv) {
   const bool is_watched = to.terminal && inv.value("-o") != "json";
   if (is_watched && inv.spec->steps == make_migration && !inv.has("--no-wait"))
     inv.flags["--until-done"] = {""};
-  // A script may have been started from a terminal.
-  if (!is_watched && inv.spec->steps == make_migration) inv.flags["--yes"] = {""};
+  // A script may have been started from a terminal, and --cold asks for the restart.
+  if (inv.spec->steps == make_migration && (!is_watched || inv.has("--cold")))
+    inv.flags["--yes"] = {""};
   const bool refreshes = is_watched && inv.spec->steps == make_top && !inv.has("--once") &&
                          top_options_of(inv).has_value();
   if (!refreshes) return inv;

@@ -339,11 +339,11 @@ const resource& backup_files_resource() {
       .commands =
           {{"backup", "files", files_args, files_flags,
             "list the volumes in a VM's backup, or the directory VOLUME/PATH",
-            "backup files web web.1/etc", contract::change("BackupFiles"), action::request,
-            check_backup_read, make_backup_reader},
+            "backup files web web.1/etc", contract::change(harmless, "BackupFiles"),
+            action::request, check_backup_read, make_backup_reader},
            {"backup", "get", backup_get_args, backup_get_flags,
             "fetch the file VOLUME/PATH from a VM's backup, or a directory as a tar archive",
-            "backup get web web.1/etc/fstab fstab", contract::change().downloads(2),
+            "backup get web web.1/etc/fstab fstab", contract::change(harmless).downloads(2),
             action::request, check_backup_read, make_backup_reader}},
       .views = {{pb::Answer::kBackupFilesFieldNumber, backup_files_text, backup_files_json}}};
   return all;

@@ -118,7 +118,7 @@ result build_store_request(const invocation& i, const request_context& c) {
 class store_command final : public procedure {
  public:
   explicit store_command(const procedure_plan& plan)
-      : inv_(plan.inv), caller_(plan.who), target_request_(plan.timeout_ms) {}
+      : inv_(plan.inv), target_request_(plan.timeout_ms) {}
 
   task::step start(task_clock /*now*/) override {
     auto what = store_request_of(inv_);
@@ -127,19 +127,7 @@ class store_command final : public procedure {
     if (!target) return finish_with(target.error());
     request_ = std::move(*what);
     if (!target->url().empty()) *request_.mutable_target() = *target;
-    if (!request_.has_remove() || caller_ != caller::person || inv_.has("--yes"))
-      return target_request_.start(request_);
-    const auto& removal = request_.remove();
-    return {.what = task::step::kind::ask,
-            .question = "Delete " + std::string{removal.all() ? "all" : "the"} + " backups of " +
-                        shown_name(removal.tenant(), removal.vm()) +
-                        (removal.all() ? "" : " taken " + printable(removal.taken())) +
-                        " permanently?"};
-  }
-
-  task::step on_confirmation(bool agreed, task_clock /*now*/) override {
-    return agreed ? target_request_.start(request_)
-                  : finish_with(make_error(errc::cancelled, "nothing was done"));
+    return target_request_.start(request_);
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
@@ -151,7 +139,6 @@ class store_command final : public procedure {
 
  private:
   const invocation inv_;
-  const caller caller_;
   pb::StoreErrand request_;
   target_request target_request_;
 };
@@ -474,28 +461,28 @@ json runs_json(const command_result& r, const invocation* inv) {
 
 const resource& backup_store_resource() {
   static const resource all{
-      .commands = {{"backup", "list", any_vm_arg, backup_list_flags,
-                    "list the VMs that have backups, or the backups of one VM", "backup list web",
-                    contract::read("BackupList"), action::request, build_store_request,
-                    make_store_command},
-                   {"backup", "run", one_vm_arg, run_flags,
-                    "run the backup policies of a VM or a detached disk now", "backup run web",
-                    contract::log_entry("BackupRuns").waits(), action::request, run_request,
-                    [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
-                      return within_time_limit(plan, std::make_unique<backup_run_procedure>(plan));
-                    }},
-                   {"backup", "protect", one_vm_arg, protect_flags,
-                    "keep a backup, whatever its policy's --keep rules say",
-                    "backup protect web --taken 2026-12-26", contract::change("BackupList"),
-                    action::request, build_store_request, make_store_command},
-                   {"backup", "unprotect", one_vm_arg, protect_flags,
-                    "let a protected backup expire again",
-                    "backup unprotect web --taken 2026-12-26", contract::change("BackupList"),
-                    action::request, build_store_request, make_store_command},
-                   {"backup", "delete", one_vm_arg, backup_delete_flags,
-                    "delete a VM's backups from the backup target",
-                    "backup delete web --taken 2026-12-26", contract::change("BackupList"),
-                    action::request, build_store_request, make_store_command}},
+      .commands =
+          {{"backup", "list", any_vm_arg, backup_list_flags,
+            "list the VMs that have backups, or the backups of one VM", "backup list web",
+            contract::read("BackupList"), action::request, build_store_request, make_store_command},
+           {"backup", "run", one_vm_arg, run_flags,
+            "run the backup policies of a VM or a detached disk now", "backup run web",
+            contract::log_entry(harmless, "BackupRuns").waits(), action::request, run_request,
+            [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
+              return within_time_limit(plan, std::make_unique<backup_run_procedure>(plan));
+            }},
+           {"backup", "protect", one_vm_arg, protect_flags,
+            "keep a backup, whatever its policy's --keep rules say",
+            "backup protect web --taken 2026-12-26", contract::change(harmless, "BackupList"),
+            action::request, build_store_request, make_store_command},
+           {"backup", "unprotect", one_vm_arg, protect_flags, "let a protected backup expire again",
+            "backup unprotect web --taken 2026-12-26", contract::change(harmless, "BackupList"),
+            action::request, build_store_request, make_store_command},
+           {"backup", "delete", one_vm_arg, backup_delete_flags,
+            "delete a VM's backups from the backup target", "backup delete web --taken 2026-12-26",
+            contract::change(destroys("The backups are deleted from their target permanently."),
+                             "BackupList"),
+            action::request, build_store_request, make_store_command}},
       .views = {{pb::Answer::kStoreReportFieldNumber, store_report_text, store_report_json},
                 {pb::Answer::kVmFieldNumber, runs_text, runs_json}}};
   return all;

@@ -337,10 +337,6 @@ result disk_delete(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-std::unique_ptr<procedure> confirm_disk_deletion(const procedure_plan& plan) {
-  return make_confirmation(plan, "Delete disk " + std::string{plan.inv.arg(0)} + "?");
-}
-
 // ---------------------------------------------------------------- output
 
 json disk_row_json(const disk_row& row) {
@@ -497,41 +493,47 @@ const resource& disk_resource() {
       .commands =
           {command_spec{"disk", "create", disk_arg, create_disk_flags,
                         "create an empty, detached disk", "disk create data --size 50G",
-                        contract::log_entry("Disk"), action::request,
+                        contract::log_entry(harmless, "Disk"), action::request,
                         sized_disk_request<&pb::Command::mutable_disk_create>},
            command_spec{"disk", "attach", attach_args, tenant_flags,
                         "attach a disk to a VM, even while the VM runs", "disk attach data db",
-                        contract::log_entry("Vm"), action::request, disk_attach},
+                        contract::log_entry(harmless, "Vm"), action::request, disk_attach},
            command_spec{"disk", "detach", disk_arg, tenant_flags,
                         "detach a disk; the VM must be stopped only for its system disk",
-                        "disk detach data", contract::log_entry("Disk"), action::request,
+                        "disk detach data", contract::log_entry(harmless, "Disk"), action::request,
                         disk_detach},
            command_spec{"disk", "set", disk_arg, set_disk_flags,
                         "enlarge a disk, or set its I/O limits, its protection or its backups",
-                        "disk set data --size 100G", contract::log_entry("Disk"), action::request,
-                        disk_set_request, make_relative_growth},
+                        "disk set data --size 100G", contract::log_entry(harmless, "Disk"),
+                        action::request, disk_set_request, make_relative_growth},
            command_spec{"disk", "move", disk_arg, move_disk_flags,
                         "move a disk to another pool, live or when no guest uses it",
                         "disk move data --pool ssd",
-                        contract::log_entry("Disk").followed_by(follow_disk_move), action::request,
-                        disk_move, make_live_disk_move},
+                        contract::log_entry(harmless, "Disk").followed_by(follow_disk_move),
+                        action::request, disk_move, make_live_disk_move},
            command_spec{"disk", "show", disk_arg, show_flags, "show a disk and its replicas",
                         "disk show data", contract::read("Disk"), action::request, disk_show},
-           command_spec{"disk", "verify", disk_arg, verify_flags,
-                        "compare the replicas of a disk, and repair damage that a checksum proves",
-                        "disk verify db",
-                        contract::log_entry("Disk").waits(
-                            "compared", "respond when the replicas have been compared"),
-                        action::request, disk_verify, make_verify},
+           command_spec{
+               "disk", "verify", disk_arg, verify_flags,
+               "compare the replicas of a disk, and repair damage that a checksum proves",
+               "disk verify db",
+               contract::log_entry(destroys("With --repair, blocks that differ are overwritten "
+                                            "with those of the favoured replica.")
+                                       .with("--repair"),
+                                   "Disk")
+                   .waits("compared", "respond when the replicas have been compared"),
+               action::request, disk_verify, make_verify},
            disk_undo_command(),
            command_spec{"disk", "list", no_args, disk_list_flags,
                         "list disks, and leftover files on nodes", "disk list",
                         contract::read("DiskList"), action::request, vm_list, make_disk_list},
            disk_recover_command(),
-           command_spec{"disk", "delete", disk_arg, disk_delete_flags,
-                        "delete a detached disk by name, or leftover files by id",
-                        "disk delete data", contract::log_entry(), action::request, disk_delete,
-                        confirm_disk_deletion}},
+           command_spec{
+               "disk", "delete", disk_arg, disk_delete_flags,
+               "delete a detached disk by name, or leftover files by id", "disk delete data",
+               contract::log_entry(destroys(
+                   "The disk or the leftover files are deleted permanently, without the trash.")),
+               action::request, disk_delete}},
       .views = {{pb::Answer::kDisksFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    const auto& disks = r.answer->disks();

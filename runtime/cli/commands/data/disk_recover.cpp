@@ -274,7 +274,7 @@ command_spec disk_recover_command() {
           recover_flags,
           "list disks that the cluster does not know, or recreate a VM from them",
           "disk recover --all",
-          contract::log_entry("Vm|Disk|FoundDisks|EachVm"),
+          contract::log_entry(harmless, "Vm|Disk|FoundDisks|EachVm"),
           action::request,
           disk_recover,
           make_disk_recovery};

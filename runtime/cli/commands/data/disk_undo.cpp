@@ -43,7 +43,7 @@ command_spec disk_undo_command() {
           undo_flags,
           "copy a disk, and put the blocks that a repair overwrote back into the copy",
           "disk undo db db-before",
-          contract::log_entry("Disk"),
+          contract::log_entry(harmless, "Disk"),
           action::request,
           disk_undo};
 }

@@ -307,8 +307,8 @@ const resource& image_resource() {
       .commands = {{"image", "add", add_args, add_flags,
                     "add a known image by name, or a qcow2, raw or ISO file or URL",
                     "image add debian12 ./debian.qcow2",
-                    contract::change("Image").waits().uploads(1), action::request, add_image,
-                    make_image_add},
+                    contract::change(harmless, "Image").waits().uploads(1), action::request,
+                    add_image, make_image_add},
                    {"image", "show", image_arg, image_show_flags,
                     "show an image, its nodes and the VMs that use it", "image show debian12",
                     contract::read("Image"), action::request, show_image},
@@ -316,7 +316,8 @@ const resource& image_resource() {
                     contract::read("ImageList"), action::request, list_images},
                    {"image", "delete", image_arg, image_delete_flags,
                     "delete an image that no VM uses", "image delete debian12",
-                    contract::log_entry(), action::request, delete_image}},
+                    contract::log_entry(destroys("The image is deleted permanently.")),
+                    action::request, delete_image}},
       .views = {{pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    const auto& images = r.answer->images();

@@ -551,16 +551,6 @@ std::unique_ptr<procedure> follow_policy_run(const procedure_plan& plan,
                        plan.inv.has("--test") ? progress_of_tests : progress_of_policy_run);
 }
 
-std::unique_ptr<procedure> make_forget_confirmation(const procedure_plan& plan) {
-  if (plan.inv.spec->verb == "clear")
-    return make_confirmation(
-        plan,
-        "Delete the copies of " + plan.inv.value("--vm").value_or("all VMs") + " permanently?");
-  return make_confirmation(plan,
-                           "The backups on this target cannot be read without the passphrase. "
-                           "Remove the stored secrets?");
-}
-
 }  // namespace
 
 pb::PolicyRun run_with_options(const invocation& i) {
@@ -577,11 +567,12 @@ const resource& policy_resource() {
           {{"policy", "create", new_policy_arg, policy_create_flags,
             "schedule backups, snapshots, starts or stops of VMs, or copies for a standby",
             "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
-            contract::log_entry("Policy"), action::request, change_policy, make_target_check},
+            contract::log_entry(harmless, "Policy"), action::request, change_policy,
+            make_target_check},
            {"policy", "set", policy_arg, policy_set_flags,
             "change, pause or resume a policy, or set its secrets",
-            "policy set nightly --keep 14d,6m", contract::log_entry("Policy"), action::request,
-            change_policy, make_target_check},
+            "policy set nightly --keep 14d,6m", contract::log_entry(harmless, "Policy"),
+            action::request, change_policy, make_target_check},
            {"policy", "show", policy_arg, policy_show_flags,
             "show a policy and the status of each of its VMs", "policy show nightly",
             contract::read("Policy"), action::request, show_policy},
@@ -589,17 +580,26 @@ const resource& policy_resource() {
             "policy list", contract::read("PolicyList"), action::request, list_policies},
            {"policy", "run", policy_arg, policy_run_flags,
             "run a policy now, in addition to its schedule", "policy run nightly",
-            contract::log_entry("Policy").followed_by(follow_policy_run), action::request,
-            run_or_delete_policy},
+            contract::log_entry(
+                stops("If the policy is one that stops VMs, they are shut down now.")
+                    .unless("--test|--full|--full-check"),
+                "Policy")
+                .followed_by(follow_policy_run),
+            action::request, run_or_delete_policy},
            {"policy", "delete", policy_arg, policy_delete_flags,
             "delete a policy; its backups and snapshots are kept", "policy delete nightly",
-            contract::log_entry(), action::request, run_or_delete_policy},
+            contract::log_entry(destroys(
+                "The policy is deleted, so it runs no more. Its backups and snapshots are kept.")),
+            action::request, run_or_delete_policy},
            {"policy", "clear", policy_arg, policy_clear_flags,
             "delete the copies of a policy that follows backups", "policy clear site-a --vm web",
-            contract::log_entry(), action::request, clear_policy, make_forget_confirmation},
+            contract::log_entry(destroys("The standby copies are deleted permanently.")),
+            action::request, clear_policy},
            {"policy", "forget", target_arg, forget_flags,
             "remove the stored secrets of an unused backup target", "policy forget /mnt/backups",
-            contract::log_entry(), action::request, forget_target, make_forget_confirmation}},
+            contract::log_entry(destroys("The stored secrets are deleted. Without the passphrase, "
+                                         "the backups on this target cannot be read.")),
+            action::request, forget_target}},
       .views = {policies_view()}};
   return all;
 }

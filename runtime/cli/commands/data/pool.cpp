@@ -232,11 +232,14 @@ const resource& pool_resource() {
   static const resource all{
       .commands = {{"pool", "add", pool_add_args, pool_add_flags,
                     "add a directory on the nodes in which to store disks", "pool add ssd /mnt/ssd",
-                    contract::log_entry("PoolList"), action::request, pool_add, make_pool_add},
+                    contract::log_entry(harmless, "PoolList"), action::request, pool_add,
+                    make_pool_add},
                    {"pool", "list", no_args, pool_list_flags, "list the pools and their usage",
                     "pool list", contract::read("PoolList"), action::request, pool_list},
                    {"pool", "remove", pool_arg, pool_remove_flags,
-                    "stop using a pool that has no disks", "pool remove ssd", contract::log_entry(),
+                    "stop using a pool that has no disks", "pool remove ssd",
+                    contract::log_entry(
+                        destroys("The pool is removed from the nodes. Its directory stays.")),
                     action::request, pool_remove}},
       .views = {{pb::Answer::kPoolsFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {

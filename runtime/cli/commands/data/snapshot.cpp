@@ -208,9 +208,7 @@ std::unique_ptr<procedure> make_snapshot_restore(const procedure_plan& plan) {
   const auto wanted = rollback_of(plan.inv);
   if (!wanted) return nullptr;
   if (plan.inv.has("--restart") || plan.inv.has("--save-as")) return make_rollback(plan, *wanted);
-  if (!wanted->discard()) return make_keeping_rollback(plan, *wanted);
-  return make_confirmation(
-      plan, "Roll back " + wanted->vm() + ", and lose what it has written since the snapshot?");
+  return wanted->discard() ? nullptr : make_keeping_rollback(plan, *wanted);
 }
 
 result delete_snapshot(const invocation& i, const request_context& c) {
@@ -303,20 +301,24 @@ std::string rolled_back_text(const command_result& r, const invocation& inv,
 
 const resource& snapshot_resource() {
   static const resource all{
-      .commands = {{"snapshot", "create", vm_and_name, snapshot_create_flags,
-                    "snapshot a VM's disks, for a rollback or as an image",
-                    "snapshot create web@before-update", contract::change("Image").waits(),
-                    action::request, create_snapshot, make_create},
-                   {"snapshot", "list", no_args, snapshot_list_flags, "list all snapshots",
-                    "snapshot list", contract::read("SnapshotList"), action::request,
-                    list_snapshots},
-                   {"snapshot", "restore", vm_and_name, snapshot_restore_flags,
-                    "roll back a VM's disks to a snapshot",
-                    "snapshot restore web@before-update --restart", contract::log_entry("Vm"),
-                    action::request, restore, make_snapshot_restore},
-                   {"snapshot", "delete", name_arg, snapshot_flags,
-                    "delete a snapshot that no VM uses", "snapshot delete web@before-update",
-                    contract::log_entry(), action::request, delete_snapshot}},
+      .commands =
+          {{"snapshot", "create", vm_and_name, snapshot_create_flags,
+            "snapshot a VM's disks, for a rollback or as an image",
+            "snapshot create web@before-update", contract::change(harmless, "Image").waits(),
+            action::request, create_snapshot, make_create},
+           {"snapshot", "list", no_args, snapshot_list_flags, "list all snapshots", "snapshot list",
+            contract::read("SnapshotList"), action::request, list_snapshots},
+           {"snapshot", "restore", vm_and_name, snapshot_restore_flags,
+            "roll back a VM's disks to a snapshot", "snapshot restore web@before-update --restart",
+            contract::log_entry(
+                destroys("The VM's disks return to the snapshot. Their present content is first "
+                         "kept as a snapshot, unless --discard is given or the trash is off."),
+                "Vm"),
+            action::request, restore, make_snapshot_restore},
+           {"snapshot", "delete", name_arg, snapshot_flags, "delete a snapshot that no VM uses",
+            "snapshot delete web@before-update",
+            contract::log_entry(destroys("The snapshot is deleted permanently.")), action::request,
+            delete_snapshot}},
       .views = {
           {pb::Answer::kImagesFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {

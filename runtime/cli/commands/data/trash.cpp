@@ -42,10 +42,6 @@ result trash_delete(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-std::unique_ptr<procedure> make_trash_deletion(const procedure_plan& plan) {
-  return make_confirmation(plan, "Delete " + plan.inv.args[0] + " permanently, with its disks?");
-}
-
 result trash_list(const invocation& i, const request_context& c) {
   const auto most = limit_flag(i);
   if (!most) return tl::unexpected(most.error());
@@ -159,12 +155,15 @@ std::string undeleted_text(const command_result& r, const node_names& names) {
 
 const resource& trash_resource() {
   static const resource all{
-      .commands = {{"trash", "list", no_args, trash_list_flags,
-                    "list deleted VMs that can still be restored", "trash list",
-                    contract::read("TrashList"), action::request, trash_list},
-                   {"trash", "delete", deleted_vm_arg, trash_delete_flags,
-                    "permanently delete a VM and its disks from the trash", "trash delete db",
-                    contract::log_entry(), action::request, trash_delete, make_trash_deletion}},
+      .commands =
+          {{"trash", "list", no_args, trash_list_flags,
+            "list deleted VMs that can still be restored", "trash list",
+            contract::read("TrashList"), action::request, trash_list},
+           {"trash", "delete", deleted_vm_arg, trash_delete_flags,
+            "permanently delete a VM and its disks from the trash", "trash delete db",
+            contract::log_entry(destroys(
+                "The VM and its disks are deleted permanently, so it cannot be undeleted.")),
+            action::request, trash_delete}},
       .views = {{pb::Answer::kTrashFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return trash_text(r.answer->trash(), inv.names());

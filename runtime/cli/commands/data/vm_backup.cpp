@@ -332,7 +332,7 @@ const resource& vm_export_resource() {
   static const resource all{
       .commands = {{"vm", "export", vm_export_args, backup_flags,
                     "copy a VM into DIRECTORY, with a domain file for libvirt",
-                    "vm export web /var/lib/libvirt/images/web", contract::change(),
+                    "vm export web /var/lib/libvirt/images/web", contract::change(harmless),
                     action::request, create_backup, make_backup_create}},
       .views = {{pb::Answer::kLinesFieldNumber, vm_export_text, vm_export_json}}};
   return all;
@@ -342,24 +342,31 @@ const resource& backup_resource() {
   static const resource all{
       .commands = {{"backup", "create", create_args, backup_flags,
                     "back up a VM to FILE and FILE.json, or to dated files in DIRECTORY",
-                    "backup create web web.qcow2", contract::change().downloads(1), action::request,
-                    create_backup, make_backup_create},
+                    "backup create web web.qcow2", contract::change(harmless).downloads(1),
+                    action::request, create_backup, make_backup_create},
                    {"backup", "restore", restore_args, restore_flags,
                     "restore a VM from a local file, or VMs from a backup target",
                     "backup restore web.qcow2 web2",
-                    contract::change("Vm|Disk|EachVm|Done").waits().uploads(0), action::request,
-                    backup_restore, make_backup_restore},
+                    contract::change(
+                        destroys("With --replace, the VM stops and gets the backup's disks. Its "
+                                 "present ones are kept as a snapshot, unless they are lost.")
+                            .with("--replace"),
+                        "Vm|Disk|EachVm|Done")
+                        .waits()
+                        .uploads(0),
+                    action::request, backup_restore, make_backup_restore},
                    {"backup", "test", test_args, test_flags,
                     "test a VM's backup by booting it without a network", "backup test web",
-                    contract::change("BackupTest").waits(), action::request, fetch_backup,
+                    contract::change(harmless, "BackupTest").waits(), action::request, fetch_backup,
                     make_backup_fetch},
                    {"backup", "attach", test_args, attach_flags,
                     "give a running VM a backup as a read-only disk, to get single files back",
-                    "backup attach web", contract::change("AttachedBackup").waits(),
+                    "backup attach web", contract::change(harmless, "AttachedBackup").waits(),
                     action::request, fetch_backup, make_backup_fetch},
                    {"backup", "detach", test_args, detach_flags,
-                    "remove the attached backup from a VM", "backup detach web", contract::change(),
-                    action::request, find_attached_backup, make_backup_detach}},
+                    "remove the attached backup from a VM", "backup detach web",
+                    contract::change(harmless), action::request, find_attached_backup,
+                    make_backup_detach}},
       .views = {fetch_view(),
                 {pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) { return r.text; },

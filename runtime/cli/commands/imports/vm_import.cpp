@@ -357,7 +357,7 @@ command_spec vm_import_command() {
           import_flags(),
           "import a VM or disk from another hypervisor",
           "vm import server.ova --network bridge:br0",
-          contract::change("Vm|ImportReport").uploads(0),
+          contract::change(harmless, "Vm|ImportReport").uploads(0),
           action::request,
           validate_import,
           make_vm_import};

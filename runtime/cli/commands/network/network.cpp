@@ -320,9 +320,9 @@ const resource& network_resource() {
   static const resource all{
       .commands = {{"network", "create", new_network_arg, new_network_flags,
                     "create a network for VMs", "network create shop --subnet 10.88.0.0/24",
-                    contract::log_entry("Network"), action::request, create_network},
+                    contract::log_entry(harmless, "Network"), action::request, create_network},
                    {"network", "set", network_arg, network_set_flags, "change a network's settings",
-                    "network set default --dns 9.9.9.9", contract::log_entry("Network"),
+                    "network set default --dns 9.9.9.9", contract::log_entry(harmless, "Network"),
                     action::request, set_network},
                    {"network", "show", network_arg, stale_flag,
                     "show a network and its number of free addresses", "network show default",
@@ -331,7 +331,8 @@ const resource& network_resource() {
                     contract::read("NetworkList"), action::request, list_networks},
                    {"network", "delete", network_arg, no_flags,
                     "delete a network that no VM or rule uses", "network delete shop",
-                    contract::log_entry(), action::request, delete_network}},
+                    contract::log_entry(destroys("The network and its settings are deleted.")),
+                    action::request, delete_network}},
       .views = {{pb::Answer::kNetworksFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
                    return networks_text(r.answer->networks());

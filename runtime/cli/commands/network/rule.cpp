@@ -259,12 +259,15 @@ const resource& rule_resource() {
   static const resource all{
       .commands = {{"rule", "create", new_rule_arg, rule_flags,
                     "create a firewall rule that allows or denies traffic",
-                    "rule create web-in --to team=shop --port 443", contract::log_entry("Rule"),
-                    action::request, create_rule},
+                    "rule create web-in --to team=shop --port 443",
+                    contract::log_entry(harmless, "Rule"), action::request, create_rule},
                    {"rule", "list", no_args, rule_list_flags, "list firewall rules", "rule list",
                     contract::read("RuleList"), action::request, list_rules},
                    {"rule", "delete", rule_arg, rule_delete_flags, "delete a firewall rule",
-                    "rule delete web-in", contract::log_entry(), action::request, delete_rule}},
+                    "rule delete web-in",
+                    contract::log_entry(destroys(
+                        "The rule is deleted, so it no longer allows or denies any traffic.")),
+                    action::request, delete_rule}},
       .views = {{pb::Answer::kRulesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
                    return rules_text(r.answer->rules());

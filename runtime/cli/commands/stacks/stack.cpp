@@ -204,7 +204,7 @@ class stack_procedure final : public procedure {
   task::step on_timer(task_clock now) override {
     if (runner_) return ended(runner_->on_timer(now), now);
     if (plan_ && !asks_) return carry_out(now);
-    if (plan_) return {.what = task::step::kind::ask, .question = "Apply these changes?"};
+    if (plan_) return {.what = task::step::kind::ask, .question = question()};
     auto made = planner_->proceed();
     if (!made) return finish_with(made.error());
     plan_ = std::move(*made);
@@ -387,6 +387,7 @@ class stack_procedure final : public procedure {
 
   task::step on_dry_run(const command_result& got, task_clock now) {
     if (!got.ok()) return failed_ ? give_up_rest(dry_run_error(got)) : on_failed_dry_run(got);
+    consequences_ = got.answer->consequences();
     for (std::size_t i = 0; const auto& result : got.answer->trials().items()) {
       auto& step = *tried_.at(i++);
       auto& change = *plan_->summary.mutable_changes(step.change);
@@ -409,6 +410,13 @@ class stack_procedure final : public procedure {
     if (inv_.spec->verb == "diff") return finish_diff();
     if (is_confirmed_ || plan_->summary.changes().empty()) return carry_out(now);
     return {.what = task::step::kind::wait, .result = result_with(pb::Plan::PREVIEW)};
+  }
+
+  [[nodiscard]] std::string question() const {
+    std::string out;
+    for (const auto* sentences : {&consequences_.stops(), &consequences_.destroys()})
+      for (const auto& sentence : *sentences) out += printable(sentence) + "\n";
+    return out + "Apply these changes?";
   }
 
   task::step finish_diff() {
@@ -471,6 +479,8 @@ class stack_procedure final : public procedure {
     auto answer = std::make_shared<pb::Answer>();
     *answer->mutable_plan() = plan_->summary;
     answer->mutable_plan()->set_status(status);
+    if (status == pb::Plan::PLANNED || status == pb::Plan::PREVIEW)
+      *answer->mutable_consequences() = consequences_;
     const auto& warnings = plan_->summary.warnings();
     return {.answer = std::move(answer), .warnings = {warnings.begin(), warnings.end()}};
   }
@@ -487,6 +497,7 @@ class stack_procedure final : public procedure {
   bool is_checking_creations_ = false;
   std::optional<stack_planner> planner_;
   std::optional<stack_plan> plan_;
+  pb::Consequences consequences_;       // of the last dry run
   std::vector<plan_step*> tried_;       // the steps of the dry run
   stack_plan running_;                  // the stages that have been handed to the runner
   std::optional<failed_steps> failed_;  // set once the first stage has begun
@@ -637,21 +648,27 @@ build::result stack_request(const invocation& /*i*/, const request_context& c) {
 
 const resource& stack_resource() {
   static const resource all{
-      .commands = {{"", "diff", stack_path_arg, stack_diff_flags,
-                    "show what applying the stack's files would change", "diff shop.yaml",
-                    contract::change("Plan"), action::request, stack_request<frame_kind::query>,
-                    make_stack_procedure<stack_procedure>},
-                   {"", "apply", stack_path_arg, stack_apply_flags,
-                    "make the cluster match the stack's files", "apply shop.yaml --prune",
-                    contract::change("Plan"), action::request, stack_request<frame_kind::command>,
-                    make_stack_procedure<stack_procedure>},
-                   {"", "export", no_args, stack_export_flags,
-                    "print the cluster's objects as a stack file", "export --tenant shop",
-                    contract::read("Export"), action::request, stack_request<frame_kind::query>,
-                    make_stack_procedure<export_procedure>},
-                   {"stack", "list", no_args, no_flags, "list the stacks that have been applied",
-                    "stack list", contract::read("StackList"), action::request,
-                    stack_request<frame_kind::query>, make_stack_procedure<stack_listing>}},
+      .commands =
+          {{"", "diff", stack_path_arg, stack_diff_flags,
+            "show what applying the stack's files would change", "diff shop.yaml",
+            contract::change(harmless, "Plan"), action::request, stack_request<frame_kind::query>,
+            make_stack_procedure<stack_procedure>},
+           {"", "apply", stack_path_arg, stack_apply_flags,
+            "make the cluster match the stack's files", "apply shop.yaml --prune",
+            contract::change(
+                destroys(
+                    "The plan can stop guests, and with --prune or --replace it deletes objects.")
+                    .asked(asking::with_plan),
+                "Plan"),
+            action::request, stack_request<frame_kind::command>,
+            make_stack_procedure<stack_procedure>},
+           {"", "export", no_args, stack_export_flags,
+            "print the cluster's objects as a stack file", "export --tenant shop",
+            contract::read("Export"), action::request, stack_request<frame_kind::query>,
+            make_stack_procedure<export_procedure>},
+           {"stack", "list", no_args, no_flags, "list the stacks that have been applied",
+            "stack list", contract::read("StackList"), action::request,
+            stack_request<frame_kind::query>, make_stack_procedure<stack_listing>}},
       .views = {
           plain_view<&pb::Answer::plan, stack_plan_text, plan_json>(pb::Answer::kPlanFieldNumber),
           plain_view<&pb::Answer::kv_items, stack_list_text, stack_list_json>(

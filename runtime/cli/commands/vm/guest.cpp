@@ -252,13 +252,13 @@ const resource& guest_resource() {
   static const resource all{
       .commands = {command_spec{"vm", "exec", exec_args, exec_flags,
                                 "run a command in a VM through the guest agent",
-                                "vm exec db -- df -h", contract::change("Output"), action::request,
-                                vm_exec, make_guest_exec},
+                                "vm exec db -- df -h", contract::change(harmless, "Output"),
+                                action::request, vm_exec, make_guest_exec},
                    command_spec{"vm", "copy", copy_args, copy_flags,
                                 "copy a file to or from a VM through the guest agent",
                                 "vm copy app.conf web:/etc/",
-                                contract::change("Copied").uploads(0).downloads(1), action::request,
-                                vm_copy, make_guest_copy}},
+                                contract::change(harmless, "Copied").uploads(0).downloads(1),
+                                action::request, vm_copy, make_guest_copy}},
       .views = {plain_view<&pb::Answer::guest_output, output_text, output_json>(
                     pb::Answer::kGuestOutputFieldNumber),
                 plain_view<&pb::Answer::guest_piece, copied_text, copied_json>(

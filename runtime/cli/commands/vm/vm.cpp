@@ -165,11 +165,6 @@ result act(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-std::unique_ptr<procedure> make_vm_deletion(const procedure_plan& plan) {
-  const bool has_steps = is_vm_batch(plan.inv) || needs_confirmation(plan.inv, plan.who);
-  return has_steps ? make_several(plan) : nullptr;
-}
-
 result vm_rename(const invocation& i, const request_context& c) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
@@ -397,40 +392,68 @@ std::vector<command_spec> vm_changes() {
   return {
       {"vm", "create", new_vm_arg, create_flags(),
        "create and start a VM, or several as in job-{1..50}",
-       "vm create web --vcpus 2 --memory 512M", contract::log_entry("Vm").with(vm_wait("running")),
-       action::request, vm_create, make_vm_creation},
+       "vm create web --vcpus 2 --memory 512M",
+       contract::log_entry(harmless, "Vm").with(vm_wait("running")), action::request, vm_create,
+       make_vm_creation},
       {"vm", "start", vms_arg, start_flags, "start stopped VMs", "vm start web",
-       contract::log_entry("Vm").with(vm_wait("running")), action::several, act<pb::VM_START>},
+       contract::log_entry(destroys("With --accept-loss or --discard-memory, the VM gives up lost "
+                                    "writes or its saved memory.")
+                               .with("--accept-loss|--discard-memory"),
+                           "Vm")
+           .with(vm_wait("running")),
+       action::several, act<pb::VM_START>},
       {"vm", "stop", vms_arg, stop_flags, "shut down VMs", "vm stop web db",
-       contract::log_entry("Vm").with(vm_wait("stopped")), action::several, act<pb::VM_STOP>},
+       contract::log_entry(stops("The guests stop, and stay stopped until they are started."), "Vm")
+           .with(vm_wait("stopped")),
+       action::several, act<pb::VM_STOP>},
       {"vm", "restart", vms_arg, vm_flags, "restart VMs", "vm restart web",
-       contract::log_entry("Vm").with(vm_wait("running")), action::several, act<pb::VM_RESTART>},
+       contract::log_entry(stops("The guests are shut down and started again."), "Vm")
+           .with(vm_wait("running")),
+       action::several, act<pb::VM_RESTART>},
       {"vm", "pause", vms_arg, vm_flags, "pause VMs, keeping their memory in RAM", "vm pause web",
-       contract::log_entry("Vm").with(vm_wait("paused", long_work::waits)), action::several,
-       act<pb::VM_PAUSE>},
+       contract::log_entry(stops("The guests do not run until they are resumed."), "Vm")
+           .with(vm_wait("paused", long_work::waits)),
+       action::several, act<pb::VM_PAUSE>},
       {"vm", "suspend", vms_arg, vm_flags, "save the memory of VMs to disk and stop them",
-       "vm suspend web", contract::log_entry("Vm").with(vm_wait("suspended", long_work::waits)),
+       "vm suspend web",
+       contract::log_entry(
+           stops("The guests stop, and continue from their saved memory when they are resumed."),
+           "Vm")
+           .with(vm_wait("suspended", long_work::waits)),
        action::several, act<pb::VM_SUSPEND>},
       {"vm", "resume", vms_arg, vm_flags, "resume paused or suspended VMs", "vm resume web",
-       contract::log_entry("Vm").with(vm_wait("running", long_work::waits)), action::several,
-       act<pb::VM_RESUME>},
+       contract::log_entry(harmless, "Vm").with(vm_wait("running", long_work::waits)),
+       action::several, act<pb::VM_RESUME>},
       {"vm", "set", vms_arg, set_flags(), "change VMs' settings; some apply only at the next start",
-       "vm set db --memory 2G", contract::log_entry("Vm").with(vm_wait({}, long_work::none)),
+       "vm set db --memory 2G",
+       contract::log_entry(destroys("With --new-tpm or --reset-variables, the VM loses its TPM's "
+                                    "keys or its UEFI variables.")
+                               .with("--new-tpm|--reset-variables"),
+                           "Vm")
+           .with(vm_wait({}, long_work::none)),
        action::request, vm_set, make_vm_update},
       {"vm", "rename", rename_args, rename_flags, "rename a VM, even while it runs",
-       "vm rename web www", contract::log_entry("Vm").with(vm_wait({}, long_work::none)),
+       "vm rename web www", contract::log_entry(harmless, "Vm").with(vm_wait({}, long_work::none)),
        action::request, vm_rename},
       {"vm", "migrate", vm_arg, migrate_flags, "migrate a VM to another node, live if possible",
        "vm migrate db --to 2",
-       contract::log_entry("Vm").with(vm_wait({}, long_work::waits_on_terminals)), action::request,
-       vm_migrate, make_migration},
+       contract::log_entry(
+           stops("A guest that does not migrate live is shut down, and boots on the other node.")
+               .unless("--abort|--live")
+               .asked(asking::if_found),
+           "Vm")
+           .with(vm_wait({}, long_work::waits_on_terminals)),
+       action::request, vm_migrate, make_migration},
       {"vm", "delete", vms_arg, vm_delete_flags,
        "delete VMs; attached disks are kept, and their guest is shut down first", "vm delete web",
-       contract::log_entry("Vm").with(vm_wait("deleted")), action::several, act<pb::VM_DELETE>,
-       make_vm_deletion},
+       contract::log_entry(
+           destroys("The VMs are deleted. Attached disks are kept.").asked(asking::if_found), "Vm")
+           .with(vm_wait("deleted")),
+       action::several, act<pb::VM_DELETE>},
       {"vm", "undelete", deleted_vm_arg, undelete_flags,
        "restore a deleted VM and its disks from the trash", "vm undelete db",
-       contract::log_entry("Vm").with(vm_wait({}, long_work::none)), action::request, vm_undelete},
+       contract::log_entry(harmless, "Vm").with(vm_wait({}, long_work::none)), action::request,
+       vm_undelete},
       vm_import_command()};
 }
 

@@ -17,6 +17,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/node_job.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -169,12 +170,6 @@ class migration_watch final : public procedure {
     return check_progress(std::move(got), now);
   }
 
-  task::step on_confirmation(bool is_confirmed, task_clock now) override {
-    if (!is_confirmed) return finish_with(make_error(errc::cancelled, "nothing was changed"));
-    deadline_ = deadline(now, timeout_ms_);
-    return send_migration(now);
-  }
-
   task::step on_timer(task_clock now) override {
     return send_one(build::vm_show(inv_, {.now_ms = now.wall_ms, .timeout_ms = poll_timeout_ms}));
   }
@@ -194,8 +189,10 @@ class migration_watch final : public procedure {
     return command_about(command, request_.tenant(), request_.name());
   }
 
-  /// The command is sent even if there is no plan: it then reports the error itself.
+  /// If the plan is refused, the command is still sent, and reports the error itself.
   task::step announce(const command_result& planned, task_clock now) {
+    if (is_transient_failure(planned) || planned.failure.code == errc::no_leader)
+      return finish_with(planned);
     const auto plan = planned.ok() ? planned.answer->move_plan() : pb::MovePlan{};
     if (plan.to() == plan.from()) return send_migration(now);
     wait_for_completion_ = !inv_.has("--no-wait");
@@ -203,11 +200,7 @@ class migration_watch final : public procedure {
     request_.set_to(plan.to());
     request_.clear_anywhere();
     request_.set_only_live(plan.live());
-    const bool asks = restarts_guest(plan) && plan.why().code() != pb::Why::COLD_NOT_RUNNING &&
-                      !inv_.has("--cold") && !inv_.has("--yes");
-    auto step = asks ? task::step{.what = task::step::kind::ask,
-                                  .question = "Restart " + request_.name() + " to migrate it?"}
-                     : send_migration(now);
+    auto step = send_migration(now);
     step.note = "migrating " + plan_text(plan, request_.name(), inv_.names());
     if (plan.needs_tracking()) step.note += "; " + tracking_advice(inv_);
     return step;

@@ -9,6 +9,7 @@
 #include <stdexcept>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/describe/consequence_limit.hpp"
 #include "tests/unit/cli/procedure_fixture.hpp"
 
 namespace blixard::cli {
@@ -110,49 +111,73 @@ TEST_F(procedure_test, no_vm_is_changed_if_a_label_matches_too_many) {
   EXPECT_EQ(r.failure.code, errc::too_large);
 }
 
+/// Answers as a leader does: the VM `db` has a disk, and the others have none.
+pb::Answer delete_vm(const request& r) {
+  if (r.kind != frame_kind::query) return stop_vm(r);
+  pb::Answer a;
+  pb::Command tried;
+  if (!query_of(r).has_trial()) add_vm(a, "db");
+  if (!query_of(r).has_trial() || !tried.ParseFromString(query_of(r).trial())) return a;
+  const auto& name = tried.vm_action().name();
+  if (name == "gone") a.set_error(static_cast<std::uint32_t>(errc::not_found));
+  if (name != "gone") a.mutable_consequences()->add_stops(name + " stops.");
+  if (name == "db") a.mutable_consequences()->add_destroys("Its disk is lost.");
+  return a;
+}
+
 TEST_F(procedure_test, deleting_several_vms_needs_confirmation) {
-  EXPECT_EQ(run("vm delete a b", stop_vm, false).failure.code, errc::cancelled);
-  EXPECT_THAT(questions.at(0), HasSubstr("Delete a, b, with their disks?"));
-  EXPECT_TRUE(run("vm delete a b", stop_vm, true).ok());
+  EXPECT_EQ(run("vm delete a gone db", delete_vm, false).failure.code, errc::cancelled);
+  EXPECT_EQ(questions.at(0),
+            "The VMs are deleted. Attached disks are kept.\na stops.\ndb stops.\n"
+            "Its disk is lost.\nRun `vm delete a, gone, db`?");
+  EXPECT_TRUE(run("vm delete a b", delete_vm, true).ok());
+  EXPECT_EQ(questions.size(), 2U) << "once for the whole batch";
   questions.clear();
   EXPECT_TRUE(run("vm delete a b --yes", stop_vm, false).ok());
-  EXPECT_TRUE(run("vm delete a", stop_vm, false).ok()) << "a single named VM needs no confirmation";
   EXPECT_TRUE(run("vm delete a b", stop_vm, false, caller::program).ok());
   EXPECT_TRUE(questions.empty());
 }
 
-TEST_F(procedure_test, deleting_by_label_needs_confirmation) {
+TEST_F(procedure_test, only_the_first_vms_of_a_batch_are_tried) {
+  int trials = 0;
   const auto node = [&](const request& q) {
-    pb::Answer a;
-    EXPECT_EQ(q.kind, frame_kind::query) << "nothing is deleted";
-    add_vm(a, "a");
-    return a;
+    trials += q.kind == frame_kind::query ? 1 : 0;
+    return delete_vm(q);
   };
-  EXPECT_EQ(run("vm delete --label tier", node, false).failure.code, errc::cancelled);
-  EXPECT_THAT(questions.at(0), HasSubstr("Delete a, with its disk?"));
+  EXPECT_EQ(run("vm delete v{1..100}", node).each->size(), 100U);
+  EXPECT_EQ(trials, consequences_max);
 }
 
-TEST_F(procedure_test, deleting_a_vm_with_a_disk_needs_confirmation) {
+TEST_F(procedure_test, deleting_by_label_needs_confirmation) {
   const auto node = [&](const request& q) {
-    pb::Answer list;
-    add_vm(list, "db");
-    pb::Answer a;
-    *a.mutable_vm() = list.vms().vms(0);
-    if (q.kind == frame_kind::query) a.mutable_vm()->add_disks()->set_bytes(1);
-    return a;
+    EXPECT_EQ(q.kind, frame_kind::query) << "nothing is deleted";
+    return delete_vm(q);
   };
-  EXPECT_EQ(run("vm delete db", node, false).failure.code, errc::cancelled);
-  EXPECT_THAT(questions.at(0), HasSubstr("Delete db, with its disk?"));
-  EXPECT_EQ(run("vm delete db --keep-disk", node, false).failure.code, errc::cancelled);
-  EXPECT_THAT(questions.at(1), HasSubstr("Delete db, and keep its disk?"));
-  const auto r = run("vm delete db", node, true);
+  EXPECT_EQ(run("vm delete --label tier", node, false).failure.code, errc::cancelled);
+  EXPECT_THAT(questions.at(0), HasSubstr("Its disk is lost.\nRun `vm delete db`?"));
+}
+
+TEST_F(procedure_test, deleting_one_vm_needs_confirmation_only_if_data_is_lost) {
+  EXPECT_EQ(run("vm delete db --tenant shop", delete_vm, false).failure.code, errc::cancelled);
+  EXPECT_THAT(questions.at(0), HasSubstr("Its disk is lost.\nRun `vm delete db --tenant shop`?"));
+  const auto r = run("vm delete db", delete_vm, true);
   EXPECT_TRUE(r.ok());
   EXPECT_EQ(r.each, nullptr) << "a single VM gives a single result";
   EXPECT_EQ(r.answer->vm().spec().name(), "db");
   questions.clear();
-  EXPECT_TRUE(run("vm delete db --yes", node, false).ok());
-  EXPECT_TRUE(run("vm delete db", node, false, caller::program).ok());
+  EXPECT_TRUE(run("vm delete a", delete_vm, false).ok());
+  EXPECT_EQ(run("vm delete gone", delete_vm).failure.code, errc::not_found);
+  EXPECT_TRUE(run("vm delete db --yes", stop_vm, false).ok());
+  EXPECT_TRUE(run("vm delete db", stop_vm, false, caller::program).ok());
   EXPECT_TRUE(questions.empty());
+}
+
+TEST_F(procedure_test, a_leader_of_the_previous_release_leaves_only_the_declared_sentence) {
+  EXPECT_EQ(run(
+                "vm delete a", [](const request&) { return pb::Answer{}; }, false)
+                .failure.code,
+            errc::cancelled);
+  EXPECT_EQ(questions.at(0), "The VMs are deleted. Attached disks are kept.\nRun `vm delete a`?");
 }
 
 TEST_F(procedure_test, a_vm_is_not_deleted_without_the_question_if_it_cannot_be_read) {
@@ -188,30 +213,11 @@ TEST_F(procedure_test, a_drain_does_not_begin_if_the_room_for_its_vms_cannot_be_
   EXPECT_EQ(checks, 1);
 }
 
-TEST_F(procedure_test, the_delete_prompt_lists_the_disks_that_are_kept) {
-  bool has_main_disk = true;
-  const auto node = [&](const request&) {
-    pb::Answer a;
-    pb::Answer list;
-    add_vm(list, "db");
-    *a.mutable_vm() = list.vms().vms(0);
-    if (has_main_disk) a.mutable_vm()->add_disks()->set_bytes(1);
-    a.mutable_vm()->add_disks()->set_name("payroll");
-    return a;
-  };
-  EXPECT_EQ(run("vm delete db", node, false).failure.code, errc::cancelled);
-  EXPECT_THAT(questions.at(0),
-              HasSubstr("Delete db, with its disk? Attached disks are kept: payroll"));
-  has_main_disk = false;
-  EXPECT_TRUE(run("vm delete db", node, false).ok()) << "nothing is lost";
-  EXPECT_EQ(questions.size(), 1U);
-}
-
 TEST_F(procedure_test, time_at_a_prompt_does_not_count_towards_the_timeout) {
   prompt_delay_ms = 3'600'000;
   std::string line = "vm delete";
   for (int i = 0; i < 100; ++i) line += " v" + std::to_string(i);
-  EXPECT_TRUE(run(line, stop_vm).ok());
+  EXPECT_TRUE(run(line, delete_vm).ok());
   std::uint32_t left_ms = 0;
   const auto node = [&](const request& q) {
     pb::Answer a;

@@ -117,7 +117,7 @@ TEST_F(permissions_requests, a_revocation_first_shows_what_will_end_unless_yes_i
   for (const std::string line : {"access offboard eve", "token revoke eve"}) {
     commands.clear();
     EXPECT_EQ(run(line).failure.code, errc::cancelled);
-    EXPECT_THAT(question, ::testing::ContainsRegex("will be revoked.*aaaaaa +ci .* eve\\?$"));
+    EXPECT_THAT(question, ::testing::ContainsRegex("will be revoked.*aaaaaa +ci .* eve`\\?$"));
     EXPECT_TRUE(commands.empty());
     EXPECT_TRUE(run(line + " --keep ab --keep cd --yes").ok());
     EXPECT_THAT(commands.at(0).ShortDebugString(), HasSubstr(R"(keep: "ab" keep: "cd")"));

@@ -12,24 +12,25 @@ namespace {
 
 using ::testing::HasSubstr;
 
-TEST(trash_delete, prompts_an_interactive_user_unless_yes_is_given) {
-  for (const bool confirmed : {true, false}) {
-    task asked(test::command("trash delete db"), {}, 1000);
-    EXPECT_EQ(asked.start({}).question, "Delete db permanently, with its disks?");
-    EXPECT_EQ(asked.on_confirmation(confirmed, {}).send.size(), confirmed ? 1U : 0U);
-  }
-  EXPECT_EQ(task(test::command("trash delete db --yes"), {}, 1000).start({}).send.size(), 1U);
-  EXPECT_EQ(task(test::command("trash delete db"), {}, 1000, caller::program).start({}).send.size(),
-            1U);
-}
-
-TEST(confirmation, deleting_a_disk_and_rolling_back_ask_a_person) {
-  for (const std::string line : {"disk delete data", "snapshot restore web before --discard"}) {
-    task asked(test::command(line), {}, 1000);
-    EXPECT_THAT(asked.start({}).question, HasSubstr("?")) << line;
-    EXPECT_TRUE(asked.on_confirmation(false, {}).send.empty());
-    EXPECT_EQ(task(test::command(line + " --yes"), {}, 1000).start({}).send.size(), 1U);
-    EXPECT_EQ(task(test::command(line), {}, 1000, caller::program).start({}).send.size(), 1U);
+TEST(confirmation, a_person_is_asked_after_a_dry_run_unless_yes_is_given) {
+  const auto sends = [](task& work) { return work.start({}).send.at(0).kind; };
+  pb::Answer found;
+  found.mutable_consequences()->add_destroys("It is lost.");
+  const auto bytes = found.SerializeAsString();
+  for (const std::string line : {"trash delete db", "disk delete data", "policy clear site",
+                                 "snapshot restore web before --discard"}) {
+    for (const bool confirmed : {true, false}) {
+      task asked(test::command(line), {}, 1000);
+      ASSERT_EQ(sends(asked), frame_kind::query) << line;
+      EXPECT_THAT(asked.on_reply(std::as_bytes(std::span(bytes)), {}).question,
+                  HasSubstr(std::string{asked.shown().spec->declares.causes.sentence} +
+                            "\nIt is lost.\nRun `"));
+      EXPECT_EQ(asked.on_confirmation(confirmed, {}).send.size(), confirmed ? 1U : 0U);
+    }
+    task agreed(test::command(line + " --yes"), {}, 1000);
+    EXPECT_EQ(sends(agreed), frame_kind::command);
+    task program(test::command(line), {}, 1000, caller::program);
+    EXPECT_EQ(sends(program), frame_kind::command);
   }
 }
 

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/commands/cluster/top.hpp"
 #include "runtime/cli/core/task.hpp"
@@ -22,11 +23,16 @@ struct vm_migrate_test : testing::Test {
   std::optional<task> work;
   task::step last;
   std::size_t replies = 0;
+  std::string dry_run = "consequences {}";  // the answer to the one before the question
 
   void type(const std::string& line, output to = {.terminal = true}) {
     work.emplace(adapt_to_output(to, *parse_command(*split_words(line))), operation_id{}, 10'000);
     last = work->start({1, 0});
     replies = 0;
+    if (last.send.empty() || last.send[0].kind != frame_kind::query) return;
+    pb::Query first;
+    ASSERT_TRUE(parse(first, last.send[0].body));
+    if (first.has_trial() && !work->shown().has("--dry-run")) answer(dry_run);
   }
   void answer(const std::string& text) {
     if (last.what == task::step::kind::wait) last = work->on_timer({2, 0});
@@ -64,21 +70,20 @@ TEST_F(vm_migrate_test, prints_the_plan_first_and_requests_exactly_that_plan) {
 }
 
 TEST_F(vm_migrate_test, asks_only_on_a_terminal_and_only_before_an_unrequested_restart) {
-  const auto asks = [&](const std::string& flags, const std::string& plan,
-                        output to = {.terminal = true}) {
+  const auto asks = [&](const std::string& flags, output to = {.terminal = true}) {
     type("vm migrate web --wait " + flags, to);
-    answer("move_plan { from: 1 to: 2 " + plan + " }");
     return last.what == task::step::kind::ask;
   };
-  for (const char* flags : {"--cold", "--yes", "-o json"}) EXPECT_FALSE(asks(flags, "")) << flags;
-  EXPECT_FALSE(asks("", "", {}));
-  EXPECT_FALSE(asks("", "live: true"));
-  EXPECT_FALSE(asks("", "is_stopped: true"));
-  ASSERT_TRUE(asks("--tenant shop", "needs_tracking: true"));
+  EXPECT_FALSE(asks("")) << "no guest stops";
+  dry_run = "consequences { stops: 'VM web restarts.' }";
+  for (const char* flags : {"--cold", "--yes", "-o json"}) EXPECT_FALSE(asks(flags)) << flags;
+  EXPECT_FALSE(asks("", {}));
+  ASSERT_TRUE(asks("--tenant shop"));
+  EXPECT_THAT(last.question, HasSubstr("VM web restarts."));
+  last = work->on_confirmation(true, {3, 0});
+  answer("move_plan { from: 1 to: 2 needs_tracking: true }");
   EXPECT_THAT(last.note, HasSubstr("`vm set web --tenant shop --track-changes`"));
-  last = work->on_confirmation(true, {3'600'000, 3'600'000});
   EXPECT_EQ(command(), R"(tenant: "shop" name: "web" to: 2)");
-  EXPECT_EQ(last.send.at(0).timeout_ms, 10'000U) << "the time to answer does not count";
 }
 
 TEST_F(vm_migrate_test, shows_progress_and_finishes_when_the_guest_resumes) {

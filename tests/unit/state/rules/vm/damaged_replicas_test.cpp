@@ -19,7 +19,8 @@ struct damaged_replica : testing::named_disks, ::testing::WithParamInterface<std
   const std::uint64_t sound = 5 - damaged;
 
   void SetUp() override {
-    if (testing::tested_level() < early_repair_level) GTEST_SKIP() << "requires a higher feature level";
+    if (testing::tested_level() < early_repair_level)
+      GTEST_SKIP() << "requires a higher feature level";
     named_disks::SetUp();
     create_vm("db", testing::GiB, 'a', 3);
     run_in_sync("db");

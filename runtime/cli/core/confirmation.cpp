@@ -1,0 +1,136 @@
+// See confirmation.hpp.
+#include "runtime/cli/core/confirmation.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/text_table.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/node_names.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/describe/consequence_limit.hpp"
+
+namespace blixard::cli {
+namespace {
+
+pb::Consequences found_in(const command_result& tried) {
+  if (!tried.each) return tried.answer ? tried.answer->consequences() : pb::Consequences{};
+  pb::Consequences out;
+  for (const auto& one : *tried.each)
+    if (one.answer) out.MergeFrom(one.answer->consequences());
+  shorten(out);
+  return out;
+}
+
+class confirmation final : public procedure {
+ public:
+  confirmation(const procedure_plan& plan, std::vector<invocation> each, std::string names)
+      : inv_(plan.inv),
+        timeout_ms_(plan.timeout_ms),
+        each_(names.empty() ? std::vector{plan.inv} : std::move(each)),
+        names_(std::move(names)) {}
+
+  task::step start(task_clock now) override { return try_next(now); }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    const auto& got = tried_.emplace_back(result_of(r));
+    // Only the command itself has its denial recorded. In a batch, the other VMs are still tried.
+    const auto code = got.failure.code;
+    const bool proceeds =
+        got.ok() || code == errc::permission_denied ||
+        (!names_.empty() && (code == errc::not_found || code == errc::invalid_state));
+    return proceeds ? try_next(now) : finish_with(got);
+  }
+
+  task::step on_confirmation(bool agreed, task_clock /*now*/) override {
+    return agreed ? finish_with(command_result{})
+                  : finish_with(make_error(errc::cancelled, "nothing was done"));
+  }
+
+ private:
+  task::step try_next(task_clock now) {
+    if (tried_.size() == each_.size()) return ask();
+    const auto& next = each_[tried_.size()];
+    const auto built = next.spec->build(next, {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_});
+    if (!built) return finish_with(built.error());
+    return build::appends_to_log(*built) ? send_one(build::dry_run_of(*built)) : ask();
+  }
+
+  [[nodiscard]] bool has_found_nothing() const {
+    const auto& declared = inv_.spec->declares.causes;
+    if (declared.asks != asking::if_found || !names_.empty() || tried_.empty()) return false;
+    const auto& answer = tried_[0].answer;
+    return answer && answer->has_consequences() && answer->consequences().destroys().empty() &&
+           (declared.kind == harm::destroys || answer->consequences().stops().empty());
+  }
+
+  [[nodiscard]] task::step ask() const {
+    if (has_found_nothing()) return finish_with(command_result{});
+    const auto details = inv_.spec->declares.causes.details;
+    auto text = consequences_text(inv_, result_of_each(tried_));
+    if (details != nullptr && !tried_.empty() && tried_[0].ok()) text += details(tried_[0]);
+    return {.what = task::step::kind::ask, .question = text + "Run `" + command_text() + "`?"};
+  }
+
+  [[nodiscard]] std::string command_text() const {
+    auto out = inv_.spec->name();
+    if (!names_.empty()) out += " " + names_;
+    for (std::size_t i = 0; names_.empty() && i < inv_.args.size(); ++i) out += " " + inv_.args[i];
+    const auto in = inv_.value(tenant.name).value_or(std::string{default_tenant});
+    return printable(in == default_tenant ? out : out + " --tenant " + in);
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const std::vector<invocation> each_;
+  const std::string names_;  // empty unless it is a batch
+  std::vector<command_result> tried_;
+};
+
+}  // namespace
+
+harm declared_harm(const invocation& inv) {
+  const auto& declared = inv.spec->declares.causes;
+  const auto has_any = [&](std::string_view flags) {
+    return std::ranges::any_of(split_choices(flags), [&](const auto& f) { return inv.has(f); });
+  };
+  const bool applies =
+      (declared.only_with.empty() || has_any(declared.only_with)) && !has_any(declared.not_with);
+  return applies ? declared.kind : harm::none;
+}
+
+consequences consequences_of(const invocation& inv, const command_result& tried) {
+  consequences out{declared_harm(inv)};
+  if (out.kind != harm::none) out.sentences.emplace_back(inv.spec->declares.causes.sentence);
+  const auto found = found_in(tried);
+  out.sentences.append_range(found.stops());
+  out.sentences.append_range(found.destroys());
+  if (!found.stops().empty()) out.kind = std::max(out.kind, harm::stops);
+  if (!found.destroys().empty()) out.kind = harm::destroys;
+  return out;
+}
+
+std::string consequences_text(const invocation& inv, const command_result& tried) {
+  std::string out;
+  for (const auto& sentence : consequences_of(inv, tried).sentences)
+    out += printable(sentence) + "\n";
+  return out;
+}
+
+bool takes_yes(const command_spec& command) {
+  return std::ranges::contains(command.flags, yes.name, &flag_spec::name);
+}
+
+bool needs_confirmation(const invocation& inv) {
+  return !inv.is_confirmed && takes_yes(*inv.spec) && !inv.has(yes.name) && !inv.has("--dry-run") &&
+         declared_harm(inv) != harm::none && inv.spec->declares.causes.asks != asking::with_plan;
+}
+
+std::unique_ptr<procedure> make_confirmation(const procedure_plan& plan,
+                                             std::vector<invocation> each, std::string names) {
+  return std::make_unique<confirmation>(plan, std::move(each), std::move(names));
+}
+
+}  // namespace blixard::cli
