@@ -190,7 +190,9 @@ TEST_F(named_disks, keeping_disks_is_rejected_for_a_process) {
   ASSERT_EQ(code_of(f.create(spec, 1)), errc::ok);
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   const auto refused = act("job", pb::VM_DELETE, true);
-  EXPECT_EQ(refused.message(), "VM 'job' is a process, which has no disks");
+  EXPECT_EQ(refused.message(), testing::tested_level() < codes_level
+                                   ? "VM 'job' is a process, which has no disks"
+                                   : "VM 'job' is a process, whose files cannot be kept as a disk");
   EXPECT_EQ(f.vm("job").desired(), pb::DESIRED_RUNNING);
   EXPECT_EQ(code_of(act("job", pb::VM_DELETE)), errc::ok);
 }
