@@ -19,6 +19,7 @@
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -140,13 +141,18 @@ void cache::on_plan_result(const plan_result& found) {
 void cache::plan_create(const plan_command& command) {
   if (command.from.is_late(net::monotonic_ns())) return;
   auto c = std::make_shared<pb::Command>();
-  if (!parse(*c, command.frame->body()) || c->op_case() != pb::Command::kVmCreate) {
+  if (!parse(*c, command.frame->body()) || !(c->has_vm_create() || c->has_checked_drain())) {
     send(to_.router,
          answers{{{command.from, error_answer(command.from.request,
                                               make_error(errc::invalid_argument,
                                                          "this command does not support a dry run"),
                                               info_.self)}}});
     return;
+  }
+  if (c->has_checked_drain()) {
+    state::add_voters(*inventory_, current_node_view(info_), *c->mutable_checked_drain());
+    return send(to_.raft,
+                proposals{{{command.from, command_frame(*c, command.frame->header(), encodes_)}}});
   }
   c->mutable_vm_create()->clear_decision();  // never trust a decision from the client
   auto spec = c->vm_create().spec();

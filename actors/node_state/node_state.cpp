@@ -297,6 +297,13 @@ void node_state::propose(consensus::proposal_purpose why, slice command) {
   send_command(std::move(command), request_id{static_cast<std::uint64_t>(why)});
 }
 
+void node_state::ask(consensus::step_request request) {
+  const frame_header header{
+      .kind = request.kind, .deadline_ms = 2000, .request = request.id, .target = request.target};
+  send(to_.router, local_request{frame::make(header, std::move(request.body)),
+                                 caf::actor_cast<caf::strong_actor_ptr>(this)});
+}
+
 void node_state::withhold_leases(std::vector<node_id> nodes) {
   const auto is_hung = [this](node_id node) {
     return current_node_view(info_)(node).host.drive.is_hung();
@@ -419,6 +426,8 @@ void node_state::send_command(slice command, request_id id) {
 void node_state::on_answer(const local_answer& a) {
   pb::Answer result;
   if (!parse(result, a.frame->body())) return;
+  if (a.request.value() >= consensus::workflow_controller::first_request)
+    return controllers_.answered(a.request, result, moment());
   if (a.request == lease_request) {
     if (result.error() == 0)
       send(to_.lease, longer_lease_atom::value);

@@ -64,6 +64,7 @@ class node_state final : public hosted<state_actor::base>,
 
   // consensus::controllers::listener
   void propose(consensus::proposal_purpose why, slice command) override;
+  void ask(consensus::step_request request) override;
   void withhold_leases(std::vector<node_id> nodes) override;
   void place(std::vector<place_vm>&& vms) override {
     send(to_.planner, placement_request{std::move(vms), machine_.inventory()});

@@ -659,11 +659,13 @@ void state_reader::start_job_near_disks(const origin& from, const std::string& t
 /// Handles queries about image files and image jobs.
 void state_reader::answer_image_query(const origin& from, const pb::Query& q,
                                       const frame_ptr& frame) {
-  if (const auto& take = q.job_start().snapshot(); q.job_start().has_snapshot())
+  const bool has_its_node = q.job_start().workflow() != 0;
+  if (const auto& take = q.job_start().snapshot(); q.job_start().has_snapshot() && !has_its_node)
     return start_job_near_disks(from, take.tenant(), take.vm(), frame);
   if (q.job_start().has_restore()) sync_backup_targets(machine_, info_);
   const auto& fetch = q.job_start().restore();
-  if (fetch.has_attach() || (fetch.restore().replace() && !fetch.restore().accept_loss()))
+  if (fetch.has_attach() ||
+      (fetch.restore().replace() && !fetch.restore().accept_loss() && !has_its_node))
     return start_job_near_disks(from, fetch.tenant(), target_vm_of(fetch), frame);
   post(to_.images, local_query{from, with_own_memory(frame)});
 }

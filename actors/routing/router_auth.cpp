@@ -273,7 +273,9 @@ void router::record_denied_command(connection_id of) {
 frame_ptr router::with_node_identity(frame_ptr f) {
   const auto kind = f->header().kind;
   const auto itself = principal::of_node(info_.self);
-  if (kind == frame_kind::admin) return admin_with_identity(itself.who(), std::move(f));
+  if (pb::AdminRequest asked; kind == frame_kind::admin)  // a workflow asks for its caller
+    return admin_with_identity(
+        parse(asked, f->body()) && asked.has_who() ? asked.who() : itself.who(), f);
   const auto about = state::subject_of(kind, f->body());
   if (about == subject::forged || is_about_keys(about)) return f;
   return with_identity(itself.who().SerializeAsString(), unix_time_ms(), *f);

@@ -56,6 +56,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kNodeCordon, 0, {"node.cordon", "cordoned", "cordon it"}},
     {cmd::kNodeCordon, 1, {"node.uncordon", "uncordoned", "uncordon it"}},
     {cmd::kNodeDrain, 0, {"node.drain", "told to drain", "drain it"}},
+    {cmd::kCheckedDrain, 0, {"node.drain", "told to drain", "drain it"}},
     {cmd::kNodeDrain, 1, {"node.undrain", "told to stop draining", "end its drain"}},
     {cmd::kMaintenanceStart,
      0,
@@ -132,6 +133,13 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kAuthoritySet,
      0,
      {"cluster.rekey", "has a new certificate authority", "replace its certificate authority"}},
+    {cmd::kWorkflowStart, 0, {"task.request", "told to run a task", "run a task"}},
+    {cmd::kWorkflowStart, 1, {"task.request", "told to roll back", "roll it back"}},
+    {cmd::kWorkflowStart, 2, {"task.request", "told to replace its disks", "replace its disks"}},
+    {cmd::kWorkflowStart, 3, {"task.request", "told to restore a site", "restore a site"}},
+    {cmd::kWorkflowStart, 4, {"task.request", "told to rebalance", "rebalance it"}},
+    {cmd::kWorkflowStart, 5, {"task.request", "told to leave the cluster", "remove it"}},
+    {cmd::kWorkflowStart, 6, {"task.request", "told to stop its VMs", "prepare a power-off"}},
     {cmd::kTaskCancel, 0, {"task.cancel", "cancelled", "cancel it"}},
 });
 

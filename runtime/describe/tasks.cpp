@@ -1,16 +1,12 @@
 #include "runtime/describe/tasks.hpp"
 
+#include <array>
 #include <string>
 
 #include "runtime/base/text/names.hpp"
 
 namespace blixard::describe {
 namespace {
-
-/// Formats a name as "web", or as "shop/web" outside the default tenant.
-std::string with_tenant(const std::string& tenant, const std::string& name) {
-  return tenant.empty() || tenant == default_tenant ? name : tenant + "/" + name;
-}
 
 std::string title_of(const text_context& v, const pb::Task& task) {
   const auto subject = with_tenant(task.tenant(), task.vm().empty() ? task.name() : task.vm());
@@ -48,9 +44,70 @@ std::string title_of(const text_context& v, const pb::Task& task) {
       return "cluster maintenance";
     case pb::Task::CLUSTER_BACKUP:
       return "cluster backup";
+    case pb::Task::ROLLBACK:
+      return "rollback of " + subject + " to " + task.name();
+    case pb::Task::REPLACE:
+      return "replacement of the disks of " + subject;
+    case pb::Task::SITE_RESTORE:
+      return "restore of " + (task.name().empty() ? "all VMs" : task.name());
+    case pb::Task::REBALANCE:
+      return "cluster rebalance";
+    case pb::Task::REMOVAL:
+      return "removal of " + v.node(task.node());
+    case pb::Task::POWER_OFF:
+      return "cluster power-off";
     default:
       return "a task of kind " + std::to_string(task.kind());
   }
+}
+
+std::string title_of(const text_context& v, const pb::TaskStep& step) {
+  const auto vm = with_tenant(step.tenant(), step.vm());
+  switch (step.kind()) {
+    case pb::TaskStep::STOP:
+      return "stop " + vm;
+    case pb::TaskStep::SNAPSHOT:
+      return "take snapshot " + step.name();
+    case pb::TaskStep::DETACH:
+      return "detach disk " + step.name() + ", which is not in the snapshot";
+    case pb::TaskStep::ROLL_BACK:
+      return "roll " + vm + " back to " + step.name();
+    case pb::TaskStep::ATTACH:
+      return "attach disk " + step.name() + " again";
+    case pb::TaskStep::START:
+      return "start " + vm;
+    case pb::TaskStep::RESTORE:
+      return "restore " + (step.name().empty() ? vm : "disk " + step.name() + " of " + vm);
+    case pb::TaskStep::SETTING:
+      return "restore " + step.name();
+    case pb::TaskStep::MIGRATE:
+      return "migrate " + vm + " to " + v.node(step.node());
+    case pb::TaskStep::MOVE_REPLICA:
+      return "move a replica of " + vm + " to " + v.node(step.node());
+    case pb::TaskStep::DRAIN:
+      return "drain " + v.node(step.node());
+    case pb::TaskStep::RETIRE:
+      return "check that nothing depends on " + v.node(step.node());
+    case pb::TaskStep::LEAVE:
+      return "remove " + v.node(step.node()) + " from the members";
+    case pb::TaskStep::POWER_OFF:
+      return "stop all VMs";
+    default:
+      return step.has_work() ? title_of(v, step.work()) : "a step";
+  }
+}
+
+std::string power_off_progress_text(const std::string& encoded) {
+  pb::PowerOffProgress p;
+  if (!p.ParseFromString(encoded)) return {};
+  name_list stopping;
+  for (const auto& name : p.stopping_names()) stopping.add(name);
+  return std::to_string(p.stopped()) + " stopped, " + std::to_string(p.waiting()) + " waiting" +
+         (stopping.empty() ? "" : "; stopping " + stopping.text());
+}
+
+void add_message(const text_context& v, pb::TaskFailure& failure) {
+  if (failure.has_why()) failure.set_message(v.sentence_for(failure.why()));
 }
 
 /// Rebuilds the task's title from a reason that about() has built.
@@ -75,6 +132,16 @@ const char* bound_text(std::uint64_t how) {
 
 }  // namespace
 
+std::string_view name_of(pb::Task::Step step) {
+  constexpr std::array<std::string_view, pb::Task::Step_ARRAYSIZE> names{
+      "starting", "uploading", "downloading", "copying", "checking", "sending", "booting"};
+  return pb::Task::Step_IsValid(step) ? names[static_cast<std::size_t>(step)] : "unknown";
+}
+
+std::string with_tenant(std::string_view tenant, const std::string& name) {
+  return tenant.empty() || tenant == default_tenant ? name : std::string{tenant} + "/" + name;
+}
+
 reason about(const pb::Task& task, reason::Code what) {
   auto out = make_reason(what, {task.id(), static_cast<std::uint64_t>(task.kind()), task.node()},
                          {task.tenant(), task.name(), task.vm()});
@@ -89,6 +156,35 @@ void annotate(pb::Task& task, const namer& names) {
     task.add_waiting(why.code() == reason::NODE_SILENT
                          ? v.node(number_of(why, 0)) + " is unreachable"
                          : v.sentence_for(why));
+  if (task.has_failure()) add_message(v, *task.mutable_failure());
+  for (auto& step : *task.mutable_steps()) {
+    step.clear_request();
+    step.set_what(title_of(v, step));
+    if (step.has_failure()) add_message(v, *step.mutable_failure());
+    if (step.has_work()) annotate(*step.mutable_work(), names);
+    if (step.state() != pb::Task::RUNNING) continue;
+    const auto detail = step.kind() == pb::TaskStep::POWER_OFF
+                            ? power_off_progress_text(step.progress())
+                        : step.work().waiting().empty() ? std::string{}
+                                                        : step.work().waiting(0);
+    task.add_waiting(step.what() + (detail.empty() ? "" : ": " + detail));
+  }
+}
+
+std::string failure_report(const pb::Task& task) {
+  name_list failed;
+  name_list done;
+  name_list left;
+  for (const auto& step : task.steps())
+    if (step.state() == pb::Task::DONE)
+      done.add(step.what());
+    else if (step.state() == pb::Task::FAILED && !step.is_optional())
+      failed.add(step.what());
+    else if (!step.has_failure())
+      left.add(step.what());
+  return task.what() + (failed.empty() ? " has failed: " : " could not " + failed.text() + ": ") +
+         task.failure().message() + (done.empty() ? "" : "; done: " + done.text()) +
+         (left.empty() ? "" : "; not done: " + left.text());
 }
 
 std::string task_sentence(const text_context& v, const reason& why, const std::string& cause) {
@@ -125,6 +221,7 @@ std::string task_sentence(const text_context& v, const reason& why, const std::s
     case reason::IS_ENDING:
       return "is shutting down on " + node();
     case reason::COPY_IS_HERE:
+      if (number_of(why, 2) != 0) return "has a replica on the node, and no other node can hold it";
       if (number_of(why, 1) != 0)
         return "has a replica on the node, which stays until its disk is repaired: see `problem "
                "list`";

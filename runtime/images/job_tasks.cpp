@@ -122,7 +122,11 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& chunk
 
 running_task jobs::task_for(const pb::JobStart& wanted, const principal& by) {
   auto uploaded = uploads_.extract(wanted.id());
-  return uploaded ? std::move(uploaded.mapped().task) : board_.begin(task_of(wanted), by);
+  if (uploaded) return std::move(uploaded.mapped().task);
+  auto task = task_of(wanted);
+  task.set_part_of(wanted.workflow());
+  task.set_step(wanted.step());
+  return board_.begin(std::move(task), by);
 }
 
 tl::expected<pb::Image, error> jobs::do_job(const pb::JobStart& wanted, job_watcher watcher) {
@@ -138,8 +142,8 @@ tl::expected<pb::Image, error> jobs::do_job(const pb::JobStart& wanted, job_watc
 const jobs::job* jobs::find_identical_job(const pb::JobStart& wanted, const principal& by) const {
   const auto it = std::ranges::find_if(all_, [&](const auto& each) {
     const job& j = *each.second;
-    return wanted.lasts() && outlives_client(j) && !j.is_finished && !j.is_displaced &&
-           should_continue(j) && j.by.who().name() == by.who().name() &&
+    return wanted.lasts() && wanted.workflow() == 0 && outlives_client(j) && !j.is_finished &&
+           !j.is_displaced && should_continue(j) && j.by.who().name() == by.who().name() &&
            is_same_work(j.wanted, wanted);
   });
   return it == all_.end() ? nullptr : it->second.get();

@@ -30,6 +30,8 @@ constexpr state_row state_rows[] = {
   {in::suspended, "suspended", "stopped, with its memory saved on its node", "is suspended"},
   {in::migrating, "migrating", "on its way to another node; the VM is also in another state",
    "is migrating"},
+  {in::locked, "locked", "a task rolls it back or replaces its disks; the VM is also in another state",
+   "is locked by a task"},
   {in::is_protected, "protected", "has `--protection on`; the VM is also in another state",
    "is protected"},
   {in::has_protected_disk, "protected disk",
@@ -51,59 +53,60 @@ constexpr operation_row operation_rows[] = {
   //                        | | | | | | | | | suspending
   //                        | | | | | | | | | | suspended
   //                        | | | | | | | | | | | migrating
-  //                        | | | | | | | | | | | | protected
-  //                        | | | | | | | | | | | | | protected disk
-  //                        | | | | | | | | | | | | | | deleting
-  //                        | | | | | | | | | | | | | | | in trash
-  {op::start,              "y y y y y - y y y y y y y y - -", "vm start", "it cannot be started"},
-  {op::stop,               "y y y y y y y y y - - y y y - -", "vm stop", "it cannot be shut down"},
-  {op::power_off,          "y y y y y y y y y y y y y y - -", "vm stop --force",
+  //                        | | | | | | | | | | | | locked
+  //                        | | | | | | | | | | | | | protected
+  //                        | | | | | | | | | | | | | | protected disk
+  //                        | | | | | | | | | | | | | | | deleting
+  //                        | | | | | | | | | | | | | | | | in trash
+  {op::start,              "y y y y y - y y y y y y - y y - -", "vm start", "it cannot be started"},
+  {op::stop,               "y y y y y y y y y - - y - y y - -", "vm stop", "it cannot be shut down"},
+  {op::power_off,          "y y y y y y y y y y y y y y y - -", "vm stop --force",
    "it cannot be powered off"},
-  {op::restart,            "- - y y y y y - y - - y y y - -", "vm restart", "it cannot be restarted"},
-  {op::pause,              "- - - - y y y - - - - y y y - -", "vm pause", "it cannot be paused"},
-  {op::resume,             "- - y y y y y - y y y y y y - -", "vm resume", "it cannot be resumed"},
-  {op::suspend,            "- - - - y y y - - y y - y y - -", "vm suspend", "it cannot be suspended"},
-  {op::migrate,            "- y - y y y y y y - - y y y - -", "vm migrate", "it cannot migrate"},
-  {op::remove,             "y y y y y y y y y y y y - y y -", "vm delete", "it cannot be deleted"},
-  {op::undelete,           "- - - - - - - - - - - - - - - y", "vm undelete", {}},
-  {op::purge,              "- - - - - - - - - - - - - - - y", "trash delete", {}},
-  {op::set,                "y y y y y y y y y y y y y y - -", "vm set",
+  {op::restart,            "- - y y y y y - y - - y - y y - -", "vm restart", "it cannot be restarted"},
+  {op::pause,              "- - - - y y y - - - - y - y y - -", "vm pause", "it cannot be paused"},
+  {op::resume,             "- - y y y y y - y y y y - y y - -", "vm resume", "it cannot be resumed"},
+  {op::suspend,            "- - - - y y y - - y y - - y y - -", "vm suspend", "it cannot be suspended"},
+  {op::migrate,            "- y - y y y y y y - - y - y y - -", "vm migrate", "it cannot migrate"},
+  {op::remove,             "y y y y y y y y y y y y - - y y -", "vm delete", "it cannot be deleted"},
+  {op::undelete,           "- - - - - - - - - - - - - - - - y", "vm undelete", {}},
+  {op::purge,              "- - - - - - - - - - - - - - - - y", "trash delete", {}},
+  {op::set,                "y y y y y y y y y y y y - y y - -", "vm set",
    "its settings cannot be changed"},
-  {op::rename,             "y y y y y y y y y - y - y y - -", "vm rename", "it cannot be renamed"},
-  {op::set_cd,             "y y y y y y y y y - - - y y - -", "vm set --cdrom",
+  {op::rename,             "y y y y y y y y y - y - - y y - -", "vm rename", "it cannot be renamed"},
+  {op::set_cd,             "y y y y y y y y y - - - - y y - -", "vm set --cdrom",
    "its CDs cannot be changed"},
-  {op::set_hardware,       "y y y - - - - - - - - - y y - -",
+  {op::set_hardware,       "y y y - - - - - - - - - - y y - -",
    "vm set --tpm|vm set --os|vm set --device|vm set --user",
    "its TPM, --os, host devices and first-boot settings cannot be changed"},
-  {op::set_firmware,       "y y - - - - - - - - - - y y - -", "vm set --firmware",
+  {op::set_firmware,       "y y - - - - - - - - - - - y y - -", "vm set --firmware",
    "its firmware cannot be changed"},
-  {op::attach_disk,        "y y y y y y y y y - - y y y - -", "disk attach",
+  {op::attach_disk,        "y y y y y y y y y - - y - y y - -", "disk attach",
    "no disk can be attached to it"},
-  {op::detach_disk,        "y y y y y y y y y - - y y y - -", "disk detach",
+  {op::detach_disk,        "y y y y y y y y y - - y - y y - -", "disk detach",
    "its disks cannot be detached"},
-  {op::detach_system_disk, "y y - - - - - - - - - y y y - -", "disk detach VM",
+  {op::detach_system_disk, "y y - - - - - - - - - y - y y - -", "disk detach VM",
    "its system disk cannot be detached"},
-  {op::grow_disk,          "y y y y y y y y y - - y y y - -", "disk set --size|vm set --disk",
+  {op::grow_disk,          "y y y y y y y y y - - y - y y - -", "disk set --size|vm set --disk",
    "its disks cannot be enlarged"},
-  {op::move_disk,          "y y y y y y y y y - - - y y - -", "disk move",
+  {op::move_disk,          "y y y y y y y y y - - - - y y - -", "disk move",
    "its disks cannot be moved to another pool"},
-  {op::verify,             "- y y y y y y - y - y y y y - -", "disk verify",
+  {op::verify,             "- y y y y y y - y - y y - y y - -", "disk verify",
    "its replicas cannot be compared"},
-  {op::repair,             "- y - y y y y - y - y - y y - -", "disk verify --repair",
+  {op::repair,             "- y - y y y y - y - y - - y y - -", "disk verify --repair",
    "its replicas cannot be repaired"},
-  {op::snapshot,           "y y y y y y y y y y y y y y - -", "snapshot create|backup create|vm export",
+  {op::snapshot,           "y y y y y y y y y y y y y y y - -", "snapshot create|backup create|vm export",
    "its disks cannot be copied"},
-  {op::snapshot_memory,    "- - - - y - - - - - - - y y - -", "snapshot create --memory",
+  {op::snapshot_memory,    "- - - - y - - - - - - - - y y - -", "snapshot create --memory",
    "its memory cannot be saved"},
-  {op::restore_snapshot,   "y y - - - - - - - - - - - - - -", "snapshot restore",
+  {op::restore_snapshot,   "y y - - - - - - - - - - - - - - -", "snapshot restore",
    "it cannot be rolled back"},
-  {op::accept_loss,        "y y y y y - y y y y y y - - - -", "vm start --accept-loss",
+  {op::accept_loss,        "y y y y y - y y y y y y - - - - -", "vm start --accept-loss",
    "no loss of its data can be accepted"},
-  {op::new_tpm,            "y y y - - - - - - - - - - y - -", "vm set --new-tpm",
+  {op::new_tpm,            "y y y - - - - - - - - - - - y - -", "vm set --new-tpm",
    "its TPM cannot be replaced"},
-  {op::expire,             "y y y y y y y y y y y y - y - -", "vm set --ttl|vm set --on-exit",
+  {op::expire,             "y y y y y y y y y y y y - - y - -", "vm set --ttl|vm set --on-exit",
    "it cannot be set to delete itself"},
-  {op::run_backup,         "y y y y y y y y y y y y y y - -", "backup run",
+  {op::run_backup,         "y y y y y y y y y y y y y y y - -", "backup run",
    "it cannot be backed up"},
 };
 // clang-format on
@@ -175,6 +178,7 @@ std::span<const operation_row> vm_operations() { return operation_rows; }
 std::vector<vm_state> states_of(const pb::Vm& vm) {
   if (vm.desired() == pb::DESIRED_DELETED) return {in::deleting};
   std::vector<vm_state> out;
+  if (vm.workflow() != 0) out.push_back(in::locked);
   if (vm.spec().is_protected()) out.push_back(in::is_protected);
   if (std::ranges::any_of(vm.disks(), &pb::Disk::is_protected))
     out.push_back(in::has_protected_disk);
@@ -207,7 +211,7 @@ error refusal_of(operation what, vm_state state, const pb::VmSpec& vm) {
   else if (state == in::has_protected_disk)
     hint = command_for(vm, "vm show") +
            " lists its disks; an admin of its tenant can lift their protection";
-  else if (state != in::deleting)
+  else if (state != in::deleting && state != in::locked)
     hint = row_of(what).allows(in::running) ? how_to_run(what, state, vm) : how_to_stop(state, vm);
   return make_error(errc::invalid_state,
                     "VM '" + vm.name() + "' " +

@@ -30,6 +30,7 @@ enum class vm_state : std::uint8_t {
   suspending,
   suspended,
   migrating,
+  locked,
   is_protected,
   has_protected_disk,
   deleting,

@@ -35,6 +35,7 @@
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/nics.hpp"
 #include "runtime/state/rules/network/services.hpp"
+#include "runtime/state/rules/workflows/workflows.hpp"
 #include "runtime/state/tables/host_view.hpp"
 #include "runtime/state/tables/replica_invariants.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -187,6 +188,7 @@ void machine::tables::apply(const entry& e, applied_result& out) {
   if (out.changed.summary || !out.changed.vms.empty() ||
       (level() >= drained_snapshots_level && !vms_and_nodes.drains().empty()))
     update_tasks(command_context{*this}, !out.changed.nodes.empty());
+  if (!out.changed.vms.empty()) record_finished_vm_tasks(command_context{*this});
   vms_and_nodes.begin(e.index, nullptr);
   if (may_have_events(*this)) record_events(*this, out.answer->error());
   sort_unique(out.changed.vms);
@@ -252,7 +254,7 @@ void machine::tables::execute(const entry& e, applied_result& out) {
       sessions.look_up(scratch.client(), scratch.seq(), 0, 0).what != session_table::verdict::fresh)
     return dispatch(scratch, out);
   execute_once(scratch.client(), scratch.seq(), hash_of_name(scratch.who()), e, out,
-               [&](pb::Answer&) { dispatch(scratch, out); });
+               [&](pb::Answer&) { dispatch_with_workflows(*this, out); });
 }
 
 void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
@@ -381,7 +383,6 @@ const rule_set& no_rules() {
   static const rule_set none;
   return none;
 }
-const rule_set& workflow_rules() { return no_rules(); }
 
 const command_rule* rule_of_command(std::uint32_t field) noexcept {
   return field < rule_index::numbers ? rules().commands[field] : nullptr;

@@ -54,8 +54,17 @@ void controllers::tick(const role& r, const registration::moment& at) {
     submit(proposal_purpose::reconcile, std::move(command), at);
   submit(proposal_purpose::reconcile, maintenance_.due(state, r.observer, at.unix_ms, at.now_ns),
          at);
+  auto steps = workflows_.due(state, at.unix_ms, at.now_ns);
+  for (auto& command : steps.commands) submit(proposal_purpose::reconcile, std::move(command), at);
+  for (auto& request : steps.requests) listener_.ask(std::move(request));
   if (r.problems != nullptr)
     submit(proposal_purpose::reconcile, alerts_.due(state, *r.problems, at.unix_ms, at.now_ns), at);
+}
+
+void controllers::answered(request_id id, const pb::Answer& answer,
+                           const registration::moment& at) {
+  submit(proposal_purpose::reconcile, workflows_.answered(replica_.state(), id, answer, at.unix_ms),
+         at);
 }
 
 std::uint64_t controllers::image_bandwidth_of(node_id node) const {

@@ -1,7 +1,7 @@
 // Runs the controllers: the periodic work that a node does without a client request. Every node
 // registers itself and reports a full disk. The leader also raises the cluster's feature level,
 // places pending VMs, maintains disk replicas, and handles drains, TTLs, the trash, policies,
-// the maintenance of hosts, and alerts.
+// workflows, the maintenance of hosts, and alerts.
 //
 // The node-state actor (actors/node_state/node_state.hpp) and the simulator both use this class. It
 // is pure: it produces encoded commands, and observes their effect in the state.
@@ -24,6 +24,7 @@
 #include "runtime/consensus/controllers/proposal_throttle.hpp"
 #include "runtime/consensus/controllers/replica_controller.hpp"
 #include "runtime/consensus/controllers/turn_controller.hpp"
+#include "runtime/consensus/controllers/workflow_controller.hpp"
 #include "runtime/consensus/member/envelopes.hpp"
 #include "runtime/consensus/member/registration.hpp"
 #include "runtime/consensus/member/state_replica.hpp"
@@ -40,6 +41,8 @@ class controllers {
     virtual void propose(proposal_purpose why, slice command) = 0;
     /// Asks the planner to find nodes for these VMs, in this order.
     virtual void place(std::vector<place_vm>&& vms) = 0;
+    /// Sends the request. Its answer, if one comes, is for controllers::answered().
+    virtual void ask(step_request request) = 0;
     /// Passes the nodes to member::withhold_leases().
     virtual void withhold_leases(std::vector<node_id> nodes) = 0;
 
@@ -66,6 +69,7 @@ class controllers {
   void tick(const role& r, const registration::moment& at);
   /// Notifies the controllers of changed VMs. This invalidates earlier placement requests for them.
   void changed(const vm_update& vms);
+  void answered(request_id id, const pb::Answer& answer, const registration::moment& at);
   /// Call when a snapshot has replaced the state.
   void state_replaced() {
     placement_.clear();
@@ -87,6 +91,7 @@ class controllers {
   link_controller links_;
   housekeeping_controller housekeeping_;
   maintenance_controller maintenance_;
+  workflow_controller workflows_;
   alert_controller alerts_;
   expiry_controller expiries_;
   policy_controller policies_;

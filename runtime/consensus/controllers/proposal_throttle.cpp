@@ -64,6 +64,8 @@ entry_subject subject_of(const pb::Command& c) {
   if (c.has_disk_verify_due()) return about(c.disk_verify_due());
   if (c.has_maintenance_update())
     return about(c.maintenance_update().step_index(), c.maintenance_update().waits().empty());
+  if (const auto& step = c.workflow_advance(); c.has_workflow_advance())
+    return about(step.id(), step.step(), step.attempts());
   if (c.has_vm_expire()) return about(c.vm_expire().vm());
   if (c.has_trash_expire()) return about(c.trash_expire().key());
   return about();  // the subject is this node or the whole cluster

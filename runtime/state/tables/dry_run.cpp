@@ -143,6 +143,8 @@ pb::Answer try_command(machine::tables& copy, const pb::Command& command) {
   applied_result result;
   copy.apply({.term = copy.applied_term, .index = copy.applied.next(), .data = to_slice(command)},
              result);
+  if (command.has_workflow_start())
+    for (const auto& task : result.answer->tasks().items()) assume_workflow(copy, task.id());
   return std::move(*result.answer);
 }
 

@@ -34,6 +34,10 @@ void show_rule_warning(const machine::tables& t, const permissions& caller, pb::
 void refuse_start_during_power_off(const machine::tables& t, const pb::Command& c,
                                    pb::Answer& answer);
 
+/// Carries a workflow out on the copy, as if its jobs succeeded.
+/// Defined in rules/workflows/step_checks.cpp.
+void assume_workflow(machine::tables& copy, std::uint64_t id);
+
 /// Like machine::scratch_copy(). A command can also call it, to try its own steps.
 [[nodiscard]] std::unique_ptr<machine::tables> scratch_tables(const machine::tables& t);
 

@@ -26,6 +26,14 @@ namespace blixard::state {
 
 namespace {
 
+/// Returns true if a change of the VM could end a task, which is then recorded.
+bool has_running_task(const pb::Vm& vm) {
+  return vm.move_to() != 0 || vm.has_verifying() || vm.has_suspension() ||
+         (!vm.disks().empty() &&
+          std::ranges::contains(vm.disks(0).copies(), pb::Disk::COPY_REWRITTEN,
+                                &pb::Disk::Copy::state));
+}
+
 static_assert(node_state_count == pb::NodeState_ARRAYSIZE);
 
 std::size_t phase_of(const pb::Vm& vm) noexcept { return static_cast<std::size_t>(vm.phase()); }
@@ -239,8 +247,9 @@ void fleet::put_vm(pb::Vm vm) {
   if (old && old->spec().name() != now->spec().name()) names_.erase(vm_name_order::key_of(old));
   names_.put(now);
   mark_changed(id);
-  if (changes_ != nullptr && !now->events().empty() &&
-      now->events().rbegin()->index() == index_.value())
+  const bool has_event =
+      !now->events().empty() && now->events().rbegin()->index() == index_.value();
+  if (changes_ != nullptr && (has_event || (old && has_running_task(*old))))
     replaced_.vms.push_back({old, now});
   index(old.get(), now.get());
   const bool same_needs = old && needs_of_vm(*old) == needs_of_vm(*now) &&

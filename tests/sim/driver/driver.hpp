@@ -191,6 +191,7 @@ class driver final : private consensus::member_environment,
   // consensus::controllers::listener, driver_state.cpp
   void propose(consensus::proposal_purpose why, slice command) override;
   void place(std::vector<consensus::place_vm>&& vms) override;
+  void ask(consensus::step_request /*request*/) override {}  // see tests/sim/workflows
   void withhold_leases(std::vector<node_id> nodes) override {
     if (!has(mutant::hung_node_keeps_lease)) member_->withhold_leases(std::move(nodes));
   }

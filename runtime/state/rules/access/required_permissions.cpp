@@ -135,7 +135,8 @@ typed_command tenant_command(const pb::Command& c) {
 
 std::string_view action_text(const pb::Command& c) {
   if (c.has_node_cordon()) return c.node_cordon().cordon() ? "`node cordon`" : "`node uncordon`";
-  if (c.has_node_drain()) return "`node drain`";
+  if (c.has_node_drain() || c.has_checked_drain()) return "`node drain`";
+  if (c.has_node_retire()) return "`cluster remove`";
   if (c.has_power_off() || c.has_power_off_next()) return "`cluster power-off`";
   if (c.has_disk_remove()) return "`disk delete ID`";
   if (c.has_disk_recover()) return "`disk recover`";

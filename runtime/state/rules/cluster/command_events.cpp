@@ -284,6 +284,17 @@ std::optional<command_summary> vm_or_disk_summary(const cmd& c, std::uint32_t le
   }
 }
 
+command_summary workflow_summary(const pb::WorkflowStart& start) {
+  command_summary out{.about = {"cluster"},
+                      .n = {0, static_cast<std::uint64_t>(start.kind_case())}};
+  if (const auto& back = start.rollback().restore(); start.has_rollback())
+    out.about = {"vm", tenant_or_default(back.tenant()), back.vm()};
+  if (start.has_replace())
+    out.about = {"vm", tenant_or_default(start.replace().tenant()), start.replace().vm()};
+  if (start.has_removal()) out.about = {"node", {}, {}, start.removal()};
+  return out;
+}
+
 command_summary any_command_summary(const machine::tables& t, const cmd& c) {
   if (auto summary = vm_or_disk_summary(c, t.level())) return std::move(*summary);
   if (auto summary = policy_summary(t, c)) return std::move(*summary);
@@ -294,6 +305,10 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
     case cmd::kNodeDrain:
       return {.about = {"node", {}, {}, c.node_drain().node()},
               .n = {0, c.node_drain().drain() ? 0U : 1U}};
+    case cmd::kCheckedDrain:
+      return {.about = {"node", {}, {}, c.checked_drain().drain().node()}};
+    case cmd::kWorkflowStart:
+      return workflow_summary(c.workflow_start());
     case cmd::kMaintenanceStart:
     case cmd::kPowerOn:
     case cmd::kPowerOff:

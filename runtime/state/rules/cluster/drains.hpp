@@ -18,16 +18,17 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/describe/reasons.hpp"
 #include "runtime/state/core/condition.hpp"
 #include "runtime/state/core/inventory.hpp"
+#include "runtime/state/tables/machine.hpp"
 
 namespace blixard::state {
 
-class machine;
 struct command_context;
 
 inline constexpr std::uint32_t default_max_migrations = 2;
@@ -93,5 +94,18 @@ void update_drains(const command_context& w);
 
 /// Call when a user ends the node's drain: the node is no longer expected to be away.
 void return_to_service(const command_context& w, pb::Node& node);
+
+// ---------------------------------------------------------------- drain_guards.cpp
+
+/// Tells the state which members vote and respond. Call it on the leader.
+void add_voters(const inventory& in, const node_observer& observer, pb::CheckedDrain& request);
+void drain_node_if_safe(const command_context& w, const pb::CheckedDrain& request,
+                        pb::Answer& answer);
+/// Returns what would be lost with the node: a guest, saved memory or a disk's last replica.
+[[nodiscard]] std::optional<error> obstacle_to_removal(const machine::tables& t, node_id node);
+/// Returns true if a VM in the trash, for which no drain waits, is getting a replica elsewhere.
+[[nodiscard]] bool is_moving_last_deleted_replica(const machine::tables& t, node_id node);
+/// Cordons the node, unless something prevents its removal.
+void retire_node(const command_context& w, const pb::Command& c, applied_result& out);
 
 }  // namespace blixard::state

@@ -172,7 +172,7 @@ class recorder {
   [[nodiscard]] bool is_covered_by_other_event(const command_summary& summary) const {
     const auto& about = summary.about;
     const auto is_its_vm = [&](const replacement<vm_ptr>& vm) {
-      return vm.after && vm.after->spec().name() == about.name &&
+      return events_at(vm.after.get(), t_.applied) != 0 && vm.after->spec().name() == about.name &&
              vm.after->spec().tenant() == about.tenant;
     };
     const auto is_about_it = [&](const pb::Event& e) {

@@ -1,7 +1,8 @@
 // The search behind find_problems() (INTERNAL). node_problems.cpp checks the hosts,
 // link_problems.cpp their links, disk_problems.cpp and damage_problems.cpp the disks,
 // restore_problems.cpp what a restored cluster lacks, policy_problems.cpp the policies,
-// standby_problems.cpp the copies, and problems.cpp everything else.
+// standby_problems.cpp the copies, task_problems.cpp the workflows, and problems.cpp everything
+// else.
 #pragma once
 
 #include <cstdint>
@@ -113,6 +114,7 @@ class problem_search {
   void check_omitted_settings();
   void check_lost_images();
   void check_authority();
+  void check_failed_tasks();
   void check_policies();
   void check_backup(const pb::Policy& policy, const pb::Cover& row);
   void check_waiting_run(const pb::Cover& row, const std::string& what);

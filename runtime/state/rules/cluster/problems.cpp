@@ -100,6 +100,8 @@ problem_input::problem_input(const machine::tables& t, node_knowledge k)
       open(std::get<alert_table>(t.all)),
       silences(std::get<silence_table>(t.all)),
       settings(std::get<settings_table>(t.all)),
+      finished_tasks(std::get<finished_table>(t.all)),
+      steps(std::get<step_table>(t.all)),
       full_networks(state::full_networks(t)),
       quotas(quotas_with_usage(t)),
       notify_after_seconds(state::notify_after_seconds(settings_of(t))),
@@ -129,6 +131,7 @@ problem_list problem_search::run() {
   check_lost_images();
   check_omitted_settings();
   check_authority();
+  check_failed_tasks();
   in_.vms.for_each([&](const vm_ptr& vm) { check_vm(*vm); });
   check_cluster();
   in_.disks.items().for_each([&](const disk_table::item& i) {

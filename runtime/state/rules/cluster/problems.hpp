@@ -67,6 +67,8 @@ struct problem_input {
   alert_table open;
   silence_table silences;
   settings_table settings;
+  finished_table finished_tasks;
+  step_table steps;
   pb::Maintenance maintenance;
   std::vector<std::string> full_networks;
   std::vector<pb::Quota> quotas;  // with their usage

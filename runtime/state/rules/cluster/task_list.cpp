@@ -7,8 +7,10 @@
 #include <map>
 #include <numeric>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
@@ -27,13 +29,16 @@
 #include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/rules/workflows/workflows.hpp"
 
 namespace blixard::state {
 namespace {
 
 constexpr std::size_t waits_named_max = 10;
-/// For each drain, the planner checks at most this many VMs for a target. Each check takes 28 us.
+/// Once one of a drain's VMs can leave, the planner checks at most this many for a target. Each
+/// check takes 28 us.
 constexpr int plans_per_drain_max = 64;
+constexpr std::size_t finished_listed = 20;  // unless the query has a limit
 
 void copy_task_origin(const pb::Begun& begun, pb::Task& task) {
   task.set_id(begun.index());
@@ -55,8 +60,8 @@ void add_progress_of(const pb::Disk::Copy& copy, pb::Task& task) {
   if (waits_for_turn(copy)) *task.add_waits() = make_reason(reason::HAS_ITS_TURN);
 }
 
-pb::Task replica_task_of(const std::string& tenant, const std::string& name,
-                         const pb::Disk::Copy& copy) {
+pb::Task resync_task_of(const std::string& tenant, const std::string& name,
+                        const pb::Disk::Copy& copy) {
   pb::Task out;
   out.set_key("copy/" + tenant + "/" + name + "/" + std::to_string(copy.node()));
   out.set_kind(pb::Task::COPY);
@@ -101,10 +106,10 @@ class drain_progress {
     else if (vm.desired() == pb::DESIRED_DELETED)
       add(urgency::in_progress, vm, make_reason(reason::IS_ENDING, {vm.node()}));
     else
-      add_pending_migration(
-          vm, plans_++ < plans_per_drain_max || !node_binding_text(vm, in.level).empty()
-                  ? drain_target_of(in, vm).stays
-                  : reason{});
+      add_pending_migration(vm, plans_++ < plans_per_drain_max || !can_progress_ ||
+                                        !node_binding_text(vm, in.level).empty()
+                                    ? drain_target_of(in, vm).stays
+                                    : reason{});
   }
   /// Adds a VM from pb::Node.drained.
   void add_drained_vm(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
@@ -130,13 +135,22 @@ class drain_progress {
     if (has_known_damage(vm) &&
         hindrance_to_drop(in, vm, node_id{task_.node()}) == hindrance::last_good_block)
       return add(urgency::stuck, vm, make_reason(reason::COPY_IS_HERE, {0, 1}));
-    const bool can_leave = can_move_replicas(in, vm);
-    add(can_leave ? urgency::in_progress : urgency::stuck, vm,
-        make_reason(reason::COPY_IS_HERE, {can_leave ? 0U : 1U}));
+    if (!can_move_replicas(in, vm))
+      return add(urgency::stuck, vm, make_reason(reason::COPY_IS_HERE, {1}));
+    const bool has_place = has_extra_replica(vm) || vm.move_to() != 0 ||
+                           (can_progress_ && plans_++ >= plans_per_drain_max) ||
+                           node_for_replica(in, vm);
+    add(has_place ? urgency::in_progress : urgency::stuck, vm,
+        has_place ? make_reason(reason::COPY_IS_HERE, {0})
+                  : make_reason(reason::COPY_IS_HERE, {0, 0, 1}));
   }
-  void add_present(const pb::NamedDisk& disk) {
+  void add_present(const inventory& in, const pb::NamedDisk& disk) {
     if (keeps_replicas_) return;
-    add(urgency::in_progress,
+    const auto& replicas = disk.disk().copies();
+    const bool has_place = !std::ranges::all_of(replicas, is_in_sync) ||
+                           std::cmp_greater(replicas.size(), std::max(disk.copies(), 1U)) ||
+                           can_add_detached_replica(in, disk);
+    add(has_place ? urgency::in_progress : urgency::stuck,
         make_reason(reason::WAITS_FOR_DISK, {}, {tenant_of_disk(disk), disk.disk().name()}));
   }
   void add_snapshot(const std::string& name) {
@@ -148,6 +162,7 @@ class drain_progress {
     pb::Task out = task_;
     out.set_vms(std::max(unfinished_vms_, vms_));
     out.set_vms_done(out.vms() - unfinished_vms_);
+    out.set_is_stuck(!can_progress_ && !waits_.empty());
     if (out.vms() != 0) out.set_percent(percent_of(out.vms_done(), out.vms()));
     return out;
   }
@@ -169,6 +184,7 @@ class drain_progress {
     add(how, because(make_reason(reason::WAITS_FOR_VM, {}, {spec.tenant(), spec.name()}), why));
   }
   void add(urgency how, reason why) {
+    can_progress_ = can_progress_ || how != urgency::stuck;
     waits_.emplace(how, std::move(why));
     if (waits_.size() <= waits_named_max) return;
     waits_.erase(std::prev(waits_.end()));
@@ -181,40 +197,131 @@ class drain_progress {
   std::uint64_t vms_ = 0;             // number of VMs when the drain began
   std::uint64_t unfinished_vms_ = 0;  // VMs that have not migrated or are not running yet
   int plans_ = 0;
+  bool can_progress_ = false;
 };
+
+/// Returns true if `task` is what the running step of the workflow waits for.
+bool is_work_of(const pb::TaskStep& step, std::uint64_t workflow, const pb::Task& task) {
+  if (runs_job(step)) return task.part_of() == workflow && task.step() == step.number();
+  if (step.kind() == pb::TaskStep::DRAIN)
+    return task.kind() == pb::Task::DRAIN && task.node() == step.node();
+  return (task.kind() == pb::Task::MOVE || task.kind() == pb::Task::COPY) &&
+         task.tenant() == step.tenant() && task.vm() == step.vm() && task.to() == step.node();
+}
 
 class task_listing final : public chunked_listing {
  public:
-  /// Lists the task with that `id`, or all tasks that match `q` if `id` is 0.
-  task_listing(const machine::tables& t, pb::TaskList q, std::uint64_t id, list_options options)
-      : chunked_listing(pb::Answer::kTasksFieldNumber, page_size_for(q.limit())),
+  task_listing(const machine::tables& t, const pb::Query& q, list_options options)
+      : chunked_listing(pb::Answer::kTasksFieldNumber, page_size_for(q.task_list().limit())),
         rows_(std::get<task_table>(t.all).items()),
         images_(std::get<image_table>(t.all).items()),
+        steps_(std::get<step_table>(t.all).items()),
         all_(t.vms_and_nodes.frozen()),
         names_(names_of(all_.inventory)),
-        q_(std::move(q)),
-        id_(id),
+        q_(q.task_list()),
+        id_(q.task_show()),
         options_(std::move(options)) {
-    if (const auto* m = running_maintenance(t); m != nullptr && !q_.only_jobs())
-      offer(maintenance_task_of(*m));
+    if (q_.only_jobs()) return;
+    if (const auto* m = running_maintenance(t)) offer(maintenance_task_of(*m));
+    std::get<workflow_table>(t.all).items().for_each([&](const workflow_table::item& i) {
+      if (!matches_filter(i.message->task())) return;
+      auto& task = workflows_.emplace_back(i.message->task());
+      for (const auto number : i.message->running())
+        *task.add_steps() = *find_step(t, task.id(), number);
+    });
+    if (q.with_finished() && q_.after().empty()) add_finished(std::get<finished_table>(t.all));
   }
 
   bool proceed() override {
     begin_step();
     if (at_ == stage::jobs && scan(rows_, row_, &task_listing::visit_job))
-      at_ = q_.only_jobs() || (id_ != 0 && !found_.empty()) ? stage::answer : stage::nodes;
+      at_ = q_.only_jobs() || (id_ != 0 && is_found()) ? stage::workflows : stage::nodes;
     if (at_ == stage::nodes && scan(all_.inventory.nodes, node_, &task_listing::visit_node))
       at_ = stage::vms;
     if (at_ == stage::vms && scan(all_.vms, vm_, &task_listing::visit_vm)) at_ = stage::disks;
     if (at_ == stage::disks && scan(all_.disks.items, disk_, &task_listing::visit_disk)) {
       for (const auto& each : drains_) visit_drain(each.second);
+      at_ = stage::workflows;
+    }
+    if (at_ == stage::workflows) {
+      for (auto& task : std::exchange(workflows_, {})) visit_workflow(std::move(task));
+      encode_finished();
       at_ = stage::answer;
     }
     return at_ != stage::answer || encode_next_tasks();
   }
 
  private:
-  enum class stage : std::uint8_t { jobs, nodes, vms, disks, answer };
+  enum class stage : std::uint8_t { jobs, nodes, vms, disks, workflows, answer };
+
+  /// Returns true if the task with `id_` needs nothing from the nodes, VMs and disks.
+  [[nodiscard]] bool is_found() const {
+    return !found_.empty() ||
+           (!workflows_.empty() && std::ranges::all_of(workflows_[0].steps(), [](const auto& step) {
+             return runs_job(step) || step.node() == 0;
+           }));
+  }
+
+  void add_finished(const finished_table& all) {
+    all.items().for_each([&](const finished_table::item& i) {
+      const auto& task = i.message->task();
+      if (id_ == 0 ? matches_filter(task) : task.id() == id_ || task.part_of() == id_)
+        finished_.push_back(i.message);
+    });
+    std::ranges::sort(finished_, std::greater{}, [](const auto& row) {
+      return std::string_view{row->key()}.substr(row->key().find('/'));
+    });
+    if (id_ == 0) {
+      const auto most = q_.limit() == 0 ? finished_listed : page_size_for(q_.limit());
+      finished_.resize(std::min(finished_.size(), most));
+    } else if (const auto it = std::ranges::find(finished_, id_,
+                                                 [](const auto& row) { return row->task().id(); });
+               it != finished_.end()) {
+      offer((*it)->task());
+    }
+  }
+
+  void visit_workflow(pb::Task task) {
+    task.set_percent(percent_of(task.steps_done(), task.step_count()));
+    offer(std::move(task));
+  }
+
+  /// Gives the task with `id_` all its steps. Those of a drain are its finished migrations.
+  void add_steps(pb::Task& task) const {
+    const auto running = std::move(*task.mutable_steps());
+    task.clear_steps();
+    for (const auto* step : steps_of(steps_, id_)) {
+      const auto known = std::ranges::find(running, step->number(), &pb::TaskStep::number);
+      *task.add_steps() = known != running.end() ? *known : *step;
+    }
+    if (task.step_count() != 0) return;
+    for (const auto& row : finished_ | std::views::reverse)
+      if (const auto& part = row->task(); part.part_of() == id_) {
+        auto& step = *task.add_steps();
+        step.set_state(part.state());
+        *step.mutable_work() = part;
+        if (part.has_failure()) *step.mutable_failure() = part.failure();
+      }
+  }
+
+  void complete(pb::Task& task) const {
+    if (id_ != 0) add_steps(task);
+    if (const auto until_ms = task.ended_ms() != 0 ? task.ended_ms() : options_.now_ms;
+        task.since_ms() != 0 && until_ms != 0)
+      task.set_age_ms(
+          static_cast<std::uint64_t>(std::max<std::int64_t>(until_ms - task.since_ms(), 0)));
+    describe::annotate(task, names_);
+    if (id_ == 0) task.clear_steps();
+  }
+
+  void encode_finished() {
+    if (id_ != 0) return;
+    for (const auto& row : finished_) {
+      pb::Task task = row->task();
+      complete(task);
+      out().add(pb::TaskItems::kFinishedFieldNumber, task.SerializeAsString());
+    }
+  }
 
   /// Scans the tree for one step, resuming at `from`. Returns true when it reaches the end.
   template <class Item, class Order, class Key>
@@ -242,7 +349,7 @@ class task_listing final : public chunked_listing {
 
   void visit_node(const node_usage& n) {
     const bool is_task = n.info->has_drain() || (evicts_replicas(*n.info) && !is_empty(n));
-    if (!is_task || !matches_filter(drain_task_of(*n.info))) return;
+    if (!is_task || (workflows_.empty() && !matches_filter(drain_task_of(*n.info)))) return;
     auto& drain = drains_.emplace(n.id, drain_progress{n}).first->second;
     for (const auto id : n.info->drained())
       if (const auto* item = all_.vms.find(vm_id{id}))
@@ -311,9 +418,7 @@ class task_listing final : public chunked_listing {
   }
 
   void visit_replica(const pb::Vm& vm, const pb::Disk::Copy& copy) {
-    auto task = replica_task_of(vm.spec().tenant(), vm.spec().name(), copy);
-    task.set_vm(vm.spec().name());
-    task.set_node(vm.resync_node() != 0 ? vm.resync_node() : vm.node());
+    auto task = replica_task_of(vm, copy);
     add_progress_of(copy, task);
     add_node_wait_reason(copy.node(), task);
     if (!can_move_replicas(all_.inventory, vm))
@@ -324,9 +429,9 @@ class task_listing final : public chunked_listing {
   void visit_disk(const disk_table::item& item) {
     const pb::NamedDisk& disk = *item.message;
     for (const auto& copy : disk.disk().copies()) {
-      if (auto* drain = drain_on(node_id{copy.node()})) drain->add_present(disk);
+      if (auto* drain = drain_on(node_id{copy.node()})) drain->add_present(all_.inventory, disk);
       if (is_in_sync(copy) || has_no_file_yet(disk)) continue;
-      auto task = replica_task_of(tenant_of_disk(disk), disk.disk().name(), copy);
+      auto task = resync_task_of(tenant_of_disk(disk), disk.disk().name(), copy);
       task.set_name(disk.disk().name());
       task.set_node(disk.node());
       if (copy.percent() != 0) add_progress_of(copy, task);
@@ -363,6 +468,9 @@ class task_listing final : public chunked_listing {
 
   /// Keeps one task more than fits on a page, to detect truncation.
   void offer(pb::Task task) {
+    for (auto& workflow : workflows_)
+      for (auto& step : *workflow.mutable_steps())
+        if (is_work_of(step, workflow.id(), task)) *step.mutable_work() = task;
     if (!matches_filter(task)) return;
     auto key = task.key();
     found_.emplace(std::move(key), std::move(task));
@@ -374,10 +482,7 @@ class task_listing final : public chunked_listing {
     for (; !found_.empty(); found_.erase(found_.begin())) {
       if (!may_visit()) return true;
       auto& task = found_.begin()->second;
-      if (task.since_ms() != 0 && options_.now_ms != 0)
-        task.set_age_ms(static_cast<std::uint64_t>(
-            std::max<std::int64_t>(options_.now_ms - task.since_ms(), 0)));
-      describe::annotate(task, names_);
+      complete(task);
       const auto bytes = task.ByteSizeLong();
       if (!has_capacity(bytes)) {
         out().add_varint(pb::TaskItems::kTruncatedFieldNumber, 1);
@@ -392,6 +497,7 @@ class task_listing final : public chunked_listing {
 
   const task_table::tree rows_;
   const image_table::tree images_;
+  const step_table::tree steps_;
   const fleet_copy all_;
   const describe::namer names_;
   const pb::TaskList q_;
@@ -404,8 +510,10 @@ class task_listing final : public chunked_listing {
   vm_id vm_;
   std::string disk_;
   std::map<node_id, drain_progress> drains_;
-  std::map<std::string, pb::Task> found_;  // by key
-  std::string last_;                       // key of the last task in the response
+  std::vector<pb::Task> workflows_;  // those that match, with their running steps
+  std::vector<std::shared_ptr<const pb::FinishedTask>> finished_;  // newest first
+  std::map<std::string, pb::Task> found_;                          // by key
+  std::string last_;  // key of the last task in the response
 };
 
 }  // namespace
@@ -453,13 +561,20 @@ pb::Task verify_task_of(const pb::Vm& vm) {
   return out;
 }
 
+pb::Task replica_task_of(const pb::Vm& vm, const pb::Disk::Copy& copy) {
+  auto out = resync_task_of(vm.spec().tenant(), vm.spec().name(), copy);
+  out.set_vm(vm.spec().name());
+  out.set_node(vm.resync_node() != 0 ? vm.resync_node() : vm.node());
+  return out;
+}
+
 bool sees(const permissions& caller, const pb::Task& task) noexcept {
   return caller.sees(task.tenant().empty() ? everywhere : task.tenant());
 }
 
 std::unique_ptr<listing> list_tasks(const machine::tables& t, const pb::Query& query,
                                     const list_options& options) {
-  return std::make_unique<task_listing>(t, query.task_list(), query.task_show(), options);
+  return std::make_unique<task_listing>(t, query, options);
 }
 
 }  // namespace blixard::state

@@ -19,6 +19,7 @@
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/rules/workflows/workflows.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 
 namespace blixard::state {
@@ -54,6 +55,7 @@ void end_job(const command_context& w, const pb::Task& task, reason::Code how,
 std::optional<pb::Task> find_task(const machine::tables& t, std::uint64_t id) {
   const auto& all = t.vms_and_nodes;
   if (const auto* row = std::get<task_table>(t.all).find(task_key(id))) return *row;
+  if (const auto* workflow = find_workflow(t, id)) return workflow->task();
   if (const auto vm = all.vm(all.by<task_index>().with_task(id))) {
     if (vm->suspension().begun().index() == id) return suspension_task_of(*vm);
     return vm->move().index() == id ? migration_task_of(*vm) : verify_task_of(*vm);
@@ -73,24 +75,36 @@ void require_start_permissions(const pb::Task& task, std::string_view what, perm
   const bool is_cluster_wide = task.tenant().empty() || task.part_of() != 0;
   j.require(pb::ROLE_OPERATOR, is_cluster_wide ? everywhere : task.tenant(), what);
   if (task.source() == pb::Task::FROM_URL) j.require(pb::ROLE_OPERATOR, everywhere, what);
-  if (task.source() == pb::Task::FROM_NODE || task.kind() == pb::Task::CLUSTER_BACKUP)
+  if (task.source() == pb::Task::FROM_NODE || task.kind() == pb::Task::CLUSTER_BACKUP ||
+      task.kind() == pb::Task::REMOVAL || task.kind() == pb::Task::POWER_OFF)
     j.require(pb::ROLE_ADMIN, everywhere, what);
 }
 
-void authorize_task_begin(const machine::tables& /*t*/, const pb::Command& c, permission_check& j) {
-  require_start_permissions(c.task_begin().task(), "starting this task", j);
+void authorize_task_begin(const machine::tables& t, const pb::Command& c, permission_check& j) {
+  auto task = c.task_begin().task();
+  if (t.level() >= workflows_level) task.clear_part_of();  // see join_workflow()
+  require_start_permissions(task, "starting this task", j);
+}
+
+/// Also finds a finished task that is still a problem.
+std::optional<pb::Task> find_task_to_cancel(const machine::tables& t, std::uint64_t id) {
+  if (auto task = find_task(t, id)) return task;
+  const auto* row = find_finished_task(t, id);
+  return row != nullptr && row->task().is_problem() ? std::optional{row->task()} : std::nullopt;
 }
 
 void authorize_task_cancel(const machine::tables& t, const pb::Command& c, permission_check& j) {
   j.require_in_any_tenant(pb::ROLE_OPERATOR, "cancelling a task");
-  if (const auto task = find_task(t, c.task_cancel()); task && sees(j.has(), *task))
+  if (const auto task = find_task_to_cancel(t, c.task_cancel()); task && sees(j.has(), *task))
     require_start_permissions(*task, "cancelling this task", j);
 }
 
 void authorize_task_show(const machine::tables& t, const pb::Query& q, permission_check& j) {
   needs::any_role(t, q, j);
-  if (const auto task = find_task(t, q.task_show()); !task || !sees(j.has(), *task))
-    j.refuse(no_such_task(q.task_show()));
+  auto task = find_task(t, q.task_show());
+  if (const auto* row = task || !q.with_finished() ? nullptr : find_finished_task(t, q.task_show()))
+    task = row->task();
+  if (!task || !sees(j.has(), *task)) j.refuse(no_such_task(q.task_show()));
 }
 
 // ---------------------------------------------------------------- commands
@@ -147,6 +161,7 @@ void begin_job_task(const command_context& w, const pb::TaskBegin& request, pb::
   row.set_incarnation(wanted.incarnation());
   row.set_source(wanted.source());
   set_progress(row, wanted.progress());
+  if (wanted.part_of() != 0 && w.level() >= workflows_level) join_workflow(w, wanted, row);
   emit_task_event(w, row, reason::TASK_BEGUN);
   *answer.mutable_tasks()->add_items() = row;
   task_rows(w).put(std::move(row));
@@ -197,19 +212,27 @@ pb::Command undo_command_of(const pb::Task& task) {
 void cancel_task(const command_context& w, const pb::Command& command, applied_result& out) {
   pb::Answer& answer = *out.answer;
   const auto id = command.task_cancel();
-  auto task = find_task(w.tables, id);
+  auto task = find_task_to_cancel(w.tables, id);
   if (!task && withdraw_runs(w, id)) return (void)answer.mutable_done();
   if (!task || !sees(w.tables.caller_permissions, *task)) {
     const auto why = no_such_task(id);
     return refuse(answer, why.code, why.message, why.hint);
   }
-  const std::string whole = task->kind() == pb::Task::DRAIN ? "maintenance" : "drain";
+  const std::string whole = find_workflow(w.tables, task->part_of()) != nullptr ? "larger task"
+                            : task->kind() == pb::Task::DRAIN                   ? "maintenance"
+                                                                                : "drain";
   if (task->part_of() != 0 && find_task(w.tables, task->part_of()))
     return refuse(answer, errc::invalid_state,
                   task_label(id) + " is part of a " + whole + ", which would start it again",
                   "`task cancel " + std::to_string(task->part_of()) + "` cancels the " + whole);
   const auto undo = undo_command_of(*task);
-  if (task->kind() == pb::Task::MAINTENANCE) {
+  if (task->is_problem()) {
+    auto dismissed = *find_finished_task(w.tables, id);
+    dismissed.mutable_task()->clear_is_problem();
+    std::get<finished_table>(w.tables.all).put(std::move(dismissed));
+  } else if (const auto* workflow = find_workflow(w.tables, id)) {
+    cancel_workflow(w, *workflow, answer);
+  } else if (task->kind() == pb::Task::MAINTENANCE) {
     stop_maintenance(w, {});
   } else if (const auto* rule = rule_of_command(static_cast<std::uint32_t>(undo.op_case()))) {
     rule->run(w, undo, out);
@@ -248,6 +271,14 @@ void emit_task_event(const command_context& w, const pb::Task& task, reason::Cod
   const auto id = std::to_string(task.id());
   emit_event(w, {"task", task.tenant(), id, task.node()},
              because(describe::about(task, what), cause));
+  if (what == reason::TASK_BEGUN || what == reason::TASK_TO_STOP) return;
+  pb::Task finished = task;
+  finished.set_state(what == reason::TASK_DONE     ? pb::Task::DONE
+                     : what == reason::TASK_FAILED ? pb::Task::FAILED
+                                                   : pb::Task::CANCELLED);
+  if (what == reason::TASK_FAILED && !task.has_failure())
+    *finished.mutable_failure()->mutable_why() = cause;
+  record_finished_task(w, std::move(finished));
 }
 
 pb::Begun current_task_origin(const command_context& w) {
@@ -255,6 +286,7 @@ pb::Begun current_task_origin(const command_context& w) {
   out.set_index(w.applied.value());
   out.set_time_ms(w.time_ms);
   out.set_by(name_of_caller(w.tables.who));
+  out.set_part_of(w.tables.workflow);
   return out;
 }
 
@@ -287,8 +319,20 @@ bool check_task_may_finish(const command_context& w, std::uint64_t task, pb::Ans
 }
 
 void finish_task(const command_context& w, std::uint64_t task) {
-  if (const auto* row = task_rows(w).find(task_key(task)))
-    end_job(w, pb::Task{*row}, reason::TASK_DONE);
+  const auto* row = task_rows(w).find(task_key(task));
+  if (row == nullptr) return;
+  record_job_result(w, *row);
+  end_job(w, pb::Task{*row}, reason::TASK_DONE);
+}
+
+void cancel_jobs_of(const command_context& w, std::uint64_t workflow,
+                    std::optional<std::uint32_t> step) {
+  task_rows(w).frozen().items.for_each([&](const task_table::item& i) {
+    pb::Task row = *i.message;
+    if (row.part_of() != workflow || row.step() != step.value_or(row.step())) return;
+    row.set_cancelled(true);
+    task_rows(w).put(std::move(row));
+  });
 }
 
 void update_tasks(const command_context& w, bool nodes_changed) {
@@ -303,6 +347,7 @@ void update_tasks(const command_context& w, bool nodes_changed) {
 void end_all_jobs(const command_context& w) {
   stop_maintenance(w, make_reason(reason::CLUSTER_IS_NEW));
   end_jobs(w, [](const pb::Task&) { return make_reason(reason::CLUSTER_IS_NEW); });
+  end_all_workflows(w, make_reason(reason::CLUSTER_IS_NEW));
 }
 
 const rule_set& task_rules() {

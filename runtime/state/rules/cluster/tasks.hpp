@@ -10,12 +10,14 @@
 //                 ├─ task cancel sets `cancelled` ─┘ the node stops; an ImageAdd is rejected
 //                 └─ the node is declared down or restarts ────────────────► row is deleted
 //
-// A task's id is the index of the entry that started it. Its start and its end are recorded as
-// events.
+// Workflows have their own rows too (rules/workflows/workflows.hpp). A task's id is the index of
+// the entry that started it. Its start and its end are recorded as events, and the recent finished
+// tasks are kept.
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "messages/schema/cluster.pb.h"
@@ -40,7 +42,8 @@ void join_drain(const pb::Node& from, pb::Vm& vm);
 /// Starts the drain task for `vms` VMs. Call it after the current entry has set `draining` or
 /// `returning`.
 void begin_drain(const command_context& w, pb::Node& node, std::uint64_t vms);
-/// Records an event for the start or the end of a task.
+/// Records an event for the start or the end of a task. At its end, the task joins the finished
+/// ones.
 void emit_task_event(const command_context& w, const pb::Task& task, describe::reason::Code what,
                      const describe::reason& cause = {});
 
@@ -55,11 +58,15 @@ void emit_task_event(const command_context& w, const pb::Task& task, describe::r
 /// Ends the job successfully, after its result has been stored.
 void finish_task(const command_context& w, std::uint64_t task);
 
+/// Cancels the jobs of a workflow, or only those of one of its steps.
+void cancel_jobs_of(const command_context& w, std::uint64_t workflow,
+                    std::optional<std::uint32_t> step = {});
+
 /// Ends the drains that have finished and, if `nodes_changed`, the jobs whose nodes are gone.
 /// Called after each entry that changed nodes or VMs.
 void update_tasks(const command_context& w, bool nodes_changed);
-/// Ends all jobs when the state is recovered or restored, because no node of the new cluster runs
-/// them.
+/// Ends all jobs and workflows when the state is recovered or restored, because no node of the new
+/// cluster runs them.
 void end_all_jobs(const command_context& w);
 
 // ---------------------------------------------------------------- task_list.cpp
@@ -68,10 +75,11 @@ void end_all_jobs(const command_context& w);
 [[nodiscard]] std::uint64_t vm_count_on(const node_usage& node) noexcept;
 /// Returns true if the node has no VMs and no replicas.
 [[nodiscard]] bool is_empty(const node_usage& node) noexcept;
-/// These three describe a task, without its progress and wait reasons.
+/// These describe a task, without its progress and wait reasons.
 [[nodiscard]] pb::Task drain_task_of(const pb::Node& node);
 [[nodiscard]] pb::Task migration_task_of(const pb::Vm& vm);
 [[nodiscard]] pb::Task verify_task_of(const pb::Vm& vm);
+[[nodiscard]] pb::Task replica_task_of(const pb::Vm& vm, const pb::Disk::Copy& copy);
 /// A task is visible to viewers of its tenant. A task without a tenant is visible to viewers of all
 /// tenants.
 [[nodiscard]] bool sees(const permissions& caller, const pb::Task& task) noexcept;

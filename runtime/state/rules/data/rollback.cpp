@@ -339,10 +339,7 @@ void disk_rollback::restore(const pb::SnapshotRestore& request, pb::Answer& answ
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
   if (!vm) return no_such_vm(tables, answer, tenant, request.vm());
-  const auto* image = find_readable_image(*this, request.image(), tenant);
-  if (image == nullptr && level() >= named_with_vm_level)
-    image = std::get<image_table>(tables.all)
-                .find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
+  const auto* image = image_to_restore(*this, request);
   if (image == nullptr) return refuse_image_for_vm(*this, request.image(), answer);
   if (!check_snapshot_identity(*this, request, *vm, *image, answer) ||
       !check_can_restore(*this, *vm, *image, answer) ||
@@ -385,6 +382,13 @@ void disk_rollback::restore(const pb::SnapshotRestore& request, pb::Answer& answ
 }
 
 }  // namespace
+
+const pb::Image* image_to_restore(const command_context& w, const pb::SnapshotRestore& request) {
+  const std::string tenant{tenant_or_default(request.tenant())};
+  const auto* image = find_readable_image(w, request.image(), tenant);
+  if (image != nullptr || w.level() < named_with_vm_level) return image;
+  return snapshots_in(w).find(snapshot_name{tenant, request.vm(), request.image()}.text());
+}
 
 void restore_snapshot(const command_context& w, const pb::SnapshotRestore& request,
                       pb::Answer& answer) {

@@ -28,6 +28,9 @@
 
 namespace blixard::state {
 
+/// Returns the image or snapshot that the request names, or null.
+[[nodiscard]] const pb::Image* image_to_restore(const command_context& w,
+                                                const pb::SnapshotRestore& request);
 void restore_snapshot(const command_context& w, const pb::SnapshotRestore& request,
                       pb::Answer& answer);
 /// Returns false and sets the error in `answer` if the VM cannot get the image's content.

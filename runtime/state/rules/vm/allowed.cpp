@@ -77,6 +77,8 @@ bool check_allowed(operation what, const pb::Vm& vm, std::uint32_t level, pb::An
     refuse(answer, errc::invalid_state, vm_label(vm) + " " + why, std::move(hint));
   } else {
     auto why = model::refusal_of(what, *obstacle, vm.spec());
+    if (const auto id = std::to_string(vm.workflow()); obstacle == vm_state::locked)
+      why.hint = "`task show " + id + "` shows its steps, and `task cancel " + id + "` cancels it";
     refuse(answer, why.code, std::move(why.message), std::move(why.hint));
   }
   return false;

@@ -114,22 +114,24 @@ void stop_next_vms(const command_context& w, pb::Answer& answer) {
   }
 }
 
+void let_wait_for_node(const command_context& w, pb::Vm& vm) {
+  // A guest that is still shutting down is started on its own node afterwards.
+  if (!may_have_guest(w.vms_and_nodes, vm)) {
+    if (vm.node() != 0) leave_files(vm, false);
+    vm.set_node(0);
+    enter_phase(vm, w.now(), pb::PHASE_PENDING);
+  }
+  vm.set_generation(vm.generation() + 1);
+  emit_event(vm, w.now(), reason::TOLD_TO_START);
+}
+
 /// A VM that no node can take yet waits for one, as it would after a power failure.
 void start_after_power_on(const command_context& w, const pb::Vm& vm) {
   const bool is_at_rest = !is_meant_to_run(vm) && vm.desired() != pb::DESIRED_DELETED;
   const auto result = is_at_rest ? vm_action_result(w, vm, pb::VM_START) : errc::conflict;
   const bool waits = result == errc::unplaceable && !vm.has_suspension();
   pb::Vm next = *w.vms_and_nodes.vm(vm_id{vm.id()});
-  if (waits) {
-    // A guest that is still shutting down is started on its own node afterwards.
-    if (!may_have_guest(w.vms_and_nodes, vm)) {
-      if (next.node() != 0) leave_files(next, false);
-      next.set_node(0);
-      enter_phase(next, w.now(), pb::PHASE_PENDING);
-    }
-    next.set_generation(next.generation() + 1);
-    emit_event(next, w.now(), reason::TOLD_TO_START);
-  }
+  if (waits) let_wait_for_node(w, next);
   if (waits || result == errc::ok) next.set_desired(vm.after_power_on());
   next.clear_after_power_on();
   w.vms_and_nodes.put_vm(std::move(next));
@@ -176,6 +178,12 @@ void power_on_vms(const command_context& w, const pb::Empty& /*none*/, pb::Answe
 }
 
 }  // namespace
+
+void start_when_possible(const command_context& w, pb::Vm vm) {
+  let_wait_for_node(w, vm);
+  vm.set_desired(pb::DESIRED_RUNNING);
+  w.vms_and_nodes.put_vm(std::move(vm));
+}
 
 bool is_power_off_planned(const inventory& in) {
   bool out = false;
