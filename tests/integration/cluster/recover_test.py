@@ -73,11 +73,13 @@ class Recover(Case):
         return eventually(lambda: f"{wanted}: {asked.ok('vm', 'show', name)}", check)
 
     def create(self, cluster, name, where, *more):
-        """Creates a VM that is placed on node `where` but is not pinned to it."""
+        """Creates a VM that is placed on node `where` but is not pinned to it. Only one with a disk writes a file,
+        because that binds a process to its node.
+        """
         others = [str(n.number) for n in cluster if n.number != where]
         for node in others:
             cluster.ok("node", "cordon", node)
-        cluster.ok("vm", "create", name, "--memory", "32M", "--command", WRITER, *more)
+        cluster.ok("vm", "create", name, "--memory", "32M", "--command", WRITER if more else "sleep 100000", *more)
         vm = cluster.ok("wait", "vm", name, "--timeout", "60")
         self.assertEqual(vm["node"], where)
         for node in others:
