@@ -19,6 +19,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::api {
@@ -106,7 +107,8 @@ std::string hash_of_command(const cli::invocation& command) {
   for (const auto& arg : command.args) out = hash_of_parts({out, arg});
   for (const auto& [flag, values] : command.flags)
     for (const auto& value : values)
-      if (flag != "--timeout" && flag != "--wait") out = hash_of_parts({out, flag, value});
+      if (flag != "--timeout" && flag != cli::has_time_limit && flag != "--wait")
+        out = hash_of_parts({out, flag, value});
   for (const auto& [name, text] : command.texts) out = hash_of_parts({out, name, text});
   return out;
 }

@@ -107,6 +107,7 @@ json json_of(const command_result& r, const invocation* inv) {
   const bool has_result =
       r.each || (r.answer && r.answer->result_case() != pb::Answer::RESULT_NOT_SET);
   if (r.ok() || has_result) out["result"] = result_json(r, inv);
+  if (r.task_id != 0 && has_result) out["result"]["task"] = r.task_id;
   if (!r.warnings.empty()) out["warnings"] = r.warnings;
   if (!r.notes.empty()) out["notes"] = r.notes;
   if (inv != nullptr && inv->spec != nullptr && inv->has("--dry-run")) out["dry_run"] = true;

@@ -236,6 +236,7 @@ struct contract {
   /// apply the command and ignore what they do not know. The level never decreases, so the check is
   /// safe.
   std::optional<std::uint32_t> level = {};
+  std::string_view works_below_with = {};  // a flag with which `level` does not apply
   wait_spec wait = {};
   /// The index of the file argument that is the body of a request, or of a response.
   std::optional<std::size_t> upload = {};
@@ -251,7 +252,10 @@ struct contract {
     return {impact::log_entry, worst, schema};
   }
   contract without_dry_run() { return set(has_dry_run, false); }
-  contract needs(std::uint32_t at_least) { return set(level, at_least); }
+  contract needs(std::uint32_t at_least, std::string_view except_with = {}) {
+    works_below_with = except_with;
+    return set(level, at_least);
+  }
   contract with(const wait_spec& how) { return set(wait, how); }
   contract waits(std::string_view states = {}, std::string_view help = {}) {
     return with({long_work::waits, states, help});

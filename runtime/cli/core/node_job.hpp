@@ -32,9 +32,9 @@ inline constexpr flag_spec freeze_flag{
 /// Parses that flag into seconds. Returns 0 if it is not given.
 [[nodiscard]] tl::expected<std::uint32_t, error> freeze_seconds_of(const invocation& i);
 
-/// A pseudo-flag that the parser sets if a command declares its own --timeout and the user passes
-/// it after the command name. Without this marker, --timeout came from `ctl --timeout` or a JSON
-/// line and limits only the wait for each answer.
+/// A pseudo-flag that the parser sets if a command waits or declares its own --timeout, and the
+/// user passes that flag after the command name. Without this marker, --timeout came from `ctl
+/// --timeout` or a JSON line and limits only the wait for each answer.
 inline constexpr std::string_view has_time_limit = "own --timeout";
 
 /// Applies the command's time limit, if it has one, to `work`. When the limit expires, the result

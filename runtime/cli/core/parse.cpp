@@ -207,7 +207,8 @@ class invocation_parser {
     normalise_names();
     if (auto ok = resolve_tenant_names(out_); !ok) return tl::unexpected(ok.error());
     if (out_.has(time_limit.name) &&
-        std::ranges::find(spec().flags, time_limit.name, &flag_spec::name) != spec().flags.end())
+        (spec().declares.wait.work == long_work::waits ||
+         std::ranges::contains(spec().flags, time_limit.name, &flag_spec::name)))
       out_.flags[std::string{has_time_limit}] = {""};
     return std::move(out_);
   }
@@ -416,7 +417,8 @@ tl::expected<invocation, error> parse_command(std::span<const std::string> words
 }
 
 std::optional<std::uint32_t> required_level(const invocation& inv) {
-  auto level = inv.spec->declares.level;
+  const auto& declares = inv.spec->declares;
+  auto level = inv.has(declares.works_below_with) ? std::nullopt : declares.level;
   for (const auto& flag : inv.spec->flags)
     if (flag.level > level && inv.has(flag.name)) level = flag.level;
   return level;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <functional>
 
-#include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -157,17 +156,6 @@ bool detached_disks::take(const reply& r) {
   if (!page_.ok()) return true;
   after_ = page_.answer->disks().next();
   return after_.empty();
-}
-
-void detached_disks::collect_sole_replicas(std::uint64_t node, name_list& unreplicated,
-                                           name_list& replicating) const {
-  if (!page_.ok()) return;
-  for (const auto& d : page_.answer->disks().items()) {
-    const auto& replicas = d.disk().copies();
-    if (std::ranges::count_if(replicas, holds_the_data) <= 1 &&
-        is_in_sync_on(replicas, node_id{node}))
-      (replicas.size() == 1 ? unreplicated : replicating).add("disk " + d.disk().name());
-  }
 }
 
 }  // namespace blixard::cli

@@ -6,8 +6,7 @@
 //  vm stop --label K=V  lists the VMs page by page, then does the same
 //  vm list --sort F     reads all pages and keeps the first items in that order
 //  disk list            reads all nodes and all VMs
-//  cluster remove N     first finds the VMs and disks on the node
-//  node drain N         checks what cannot leave, then waits until the node is empty
+//  node drain N         starts a task of the cluster, and follows it (task_follower.hpp)
 //  cluster backup FILE  downloads the state chunk by chunk
 //  image add NAME FILE  uploads the file chunk by chunk, then polls the node's job
 //  watch COMMAND        runs a new task for each repetition
@@ -112,11 +111,6 @@ class detached_disks {
   [[nodiscard]] bool take(const reply& r);
   /// Returns the current page.
   [[nodiscard]] const command_result& page() const noexcept { return page_; }
-  /// Collects the disks on the current page whose only in-sync replica is on `node`. A disk goes
-  /// into `replicating` if another replica exists but is not in sync yet, and into `unreplicated`
-  /// otherwise.
-  void collect_sole_replicas(std::uint64_t node, name_list& unreplicated,
-                             name_list& replicating) const;
 
  private:
   command_result page_;
@@ -130,14 +124,6 @@ class detached_disks {
 /// Lists that are assembled from all pages (lists.cpp). `vm list` needs this only with --sort.
 [[nodiscard]] std::unique_ptr<procedure> make_sorted_list(const procedure_plan& plan);
 [[nodiscard]] std::unique_ptr<procedure> make_disk_list(const procedure_plan& plan);
-
-/// Drains a node and removes it. An interactive user first sees what is on the node and must
-/// confirm (cluster_remove.cpp).
-[[nodiscard]] std::unique_ptr<procedure> make_removal(const procedure_plan& plan);
-
-/// Drains a node and waits until it is empty (drain.cpp). Returns null for caller::program, which
-/// sends a single request.
-[[nodiscard]] std::unique_ptr<procedure> make_drain(const procedure_plan& plan);
 
 /// Saves the cluster state to a file (cluster_backup.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_backup(const procedure_plan& plan);

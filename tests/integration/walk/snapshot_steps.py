@@ -76,20 +76,25 @@ def snapshot_restore(s):
               must=[not snapshot and "there is no", disks and snapshot.of is not s.vm and "earlier",
                     len(saved) < len(disks) and "does not contain disk",
                     any(disks[name] is not disk for name, disk in saved.items()) and "earlier"],
-              may=[s.rig.down() and "is up", s.rig.down() and not flags and "cannot be kept"])
+              may=[s.rig.down() and "is up", s.rig.down() and not flags and "could not take snapshot"])
     if must_keep:
         check_kept_state(s, earlier, Copy.made_of(s.vm))
     roll_back(s, snapshot)
 
 
-@operation
-def snapshot_restore_and_restart(s):
-    """Disks that are newer than the snapshot stay as they are."""
+def usable_snapshot(s):
     revive_all(s)
     snapshot = s.world.snapshots.get(s.slot)
     if not snapshot or snapshot.of is not s.vm or any(
             snapshot.disks[name][0] is not disk for name, disk in s.vm.disks.items() if name in snapshot.disks):
         raise Refused
+    return snapshot
+
+
+@operation
+def snapshot_restore_and_restart(s):
+    """Disks that are newer than the snapshot stay as they are."""
+    snapshot = usable_snapshot(s)
     ran = s.vm.state not in ("new", "stopped")
     s.attempt("snapshot", "restore", *s.slot.snapshot_words, "--cold", "--restart", "--yes", row="vm stop")
     roll_back(s, snapshot)

@@ -27,6 +27,7 @@ import snapshot_steps  # noqa: E402,F401
 import stack_steps  # noqa: E402,F401
 import standby_steps  # noqa: E402,F401
 import steps  # noqa: E402
+import task_steps  # noqa: E402,F401
 from expected import SLOTS, World  # noqa: E402
 from rig import Mismatch, Rig  # noqa: E402
 from step import Refused, Step  # noqa: E402

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "messages/domain/alerts.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/node_name.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/domain/pools.hpp"
@@ -14,6 +15,7 @@
 #include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/cluster/cluster_network.hpp"
 #include "runtime/cli/commands/cluster/cluster_plan.hpp"
+#include "runtime/cli/commands/cluster/drains.hpp"
 #include "runtime/cli/commands/cluster/maintain.hpp"
 #include "runtime/cli/commands/cluster/power_off.hpp"
 #include "runtime/cli/commands/cluster/problem.hpp"
@@ -33,7 +35,8 @@ using namespace build;
 
 constexpr std::array join_args{arg_spec{.name = "NODE"}, arg_spec{.name = "HOST:PORT"}};
 constexpr std::array remove_flags{
-    yes, flag_spec{.name = "--no-drain", .help = "do not migrate the node's VMs and disks first"}};
+    yes, flag_spec{.name = "--no-drain",
+                   .help = "remove the node at once and unchecked; what only it has is lost"}};
 constexpr std::array status_flags{stale, wide, problem_exit_flag};
 constexpr std::array cluster_set_flags{
     flag_spec{.name = "--voters",
@@ -176,6 +179,9 @@ result cluster_join(const invocation& i, const request_context& c) {
 result cluster_remove(const invocation& i, const request_context& c) {
   const auto node = node_number(i.arg(0));
   if (!node) return tl::unexpected(node.error());
+  pb::WorkflowStart removal;
+  removal.set_removal(*node);
+  if (!i.has("--no-drain")) return workflow_request(removal, c);
   pb::AdminRequest admin;
   admin.set_remove(*node);
   return make_request(frame_kind::admin, admin, c);
@@ -467,7 +473,9 @@ const resource& cluster_resource() {
                 destroys("The node leaves the cluster permanently, and its VMs and replicas move "
                          "away first. With --no-drain, what only this node has is lost.")
                     .asked(asking::by_name),
-                "Members"),
+                "Members")
+                .waits()
+                .needs(workflows_level, "--no-drain"),
             action::request, cluster_remove, make_removal},
            {"cluster", "transfer", node_arg, no_flags, "transfer leadership to another node",
             "cluster transfer 2", contract::change(harmless), action::request, cluster_transfer},

@@ -18,6 +18,7 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
+#include "runtime/describe/drains.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -160,7 +161,7 @@ class maintain_procedure final : public procedure {
                                         " voting nodes are available, which is not a majority",
                                     "a maintenance needs at least three voters; `cluster status` "
                                     "shows those that are down or drained"));
-    auto restarts = staying_vms_text(f);
+    auto restarts = printable(describe::staying_text(f));
     if (const auto cold = cold_migrations_text(got); !cold.empty())
       restarts += (restarts.empty() ? "" : "; ") + cold;
     if (!restarts.empty() && !request_.allow_restarts())

@@ -71,11 +71,15 @@ result node_drain(const invocation& i, const request_context& c) {
   const auto keep_seconds = keep_replicas_seconds(i);
   if (!keep_seconds) return tl::unexpected(keep_seconds.error());
   pb::Command command;
-  command.mutable_node_drain()->set_keep_replicas_seconds(*keep_seconds);
-  command.mutable_node_drain()->set_node(*node);
-  command.mutable_node_drain()->set_drain(On);
-  command.mutable_node_drain()->set_back(!On && i.has("--back"));
-  return propose(frame_kind::command, command, c);
+  auto& drain =
+      On ? *command.mutable_checked_drain()->mutable_drain() : *command.mutable_node_drain();
+  drain.set_keep_replicas_seconds(*keep_seconds);
+  drain.set_node(*node);
+  drain.set_drain(On);
+  drain.set_back(i.has("--back"));
+  if (i.has("--force")) command.mutable_checked_drain()->set_force(true);
+  if (i.has("--leave")) command.mutable_checked_drain()->set_leave(true);
+  return propose(On ? frame_kind::planned : frame_kind::command, command, c);
 }
 
 result node_list(const invocation& i, const request_context& c) {
@@ -328,7 +332,7 @@ const resource& node_resource() {
                                        .with("--back"),
                                    "NodeList")
                    .waits("back", "with back=true: respond when the VMs have returned to the node"),
-               action::request, node_drain<false>, make_undrain},
+               action::request, node_drain<false>, make_drain},
            node_invite_command()},
       .views = {
           {pb::Answer::kNodesFieldNumber,

@@ -4,10 +4,10 @@
 #include <array>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
-#include "runtime/cli/core/node_job.hpp"
-#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/task_follower.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -17,8 +17,11 @@ constexpr std::array power_off_flags{
     yes};
 
 build::result power_off_request(const invocation& i, const request_context& c) {
+  pb::WorkflowStart start;
+  start.mutable_power_off();
+  if (!i.has("--cancel")) return workflow_request(start, c);
   pb::Command command;
-  command.mutable_power_off()->set_cancel(i.has("--cancel"));
+  command.mutable_power_off()->set_cancel(true);
   return build::propose(frame_kind::command, command, c);
 }
 
@@ -30,73 +33,21 @@ std::string listed_names(const google::protobuf::RepeatedPtrField<std::string>& 
   return out.text();
 }
 
-class power_off_procedure final : public procedure {
+class power_off_procedure final : public workflow_procedure {
  public:
-  explicit power_off_procedure(const procedure_plan& plan)
-      : inv_(plan.inv),
-        op_(plan.op),
-        timeout_ms_(plan.timeout_ms),
-        asks_(plan.who == caller::person && !plan.inv.has("--yes") && !plan.inv.has("--cancel")) {}
-
-  task::step start(task_clock now) override {
-    if (asks_) return {.what = task::step::kind::ask, .question = "Shut down all VMs?"};
-    return on_confirmation(true, now);
-  }
-
-  task::step on_confirmation(bool yes_given, task_clock now) override {
-    if (!yes_given) return finish_with(make_error(errc::cancelled, "nothing was changed"));
-    deadline_ = deadline{now, timeout_ms_};
-    return send_one(power_off_request(inv_, {now.wall_ms, op_.client, op_.seq, timeout_ms_}));
-  }
-
-  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
-    auto got = result_of(r);
-    failures_ = got.ok() ? 0 : failures_ + 1;
-    const bool may_retry = has_begun_ && is_transient_failure(got) && failures_ <= failures_max;
-    if (!got.ok() && !may_retry) return finish_with(std::move(got));
-    has_begun_ = true;
-    if (got.ok()) {
-      const auto& p = got.answer->power_off();
-      if (p.stopping() + p.waiting() == 0) return finish_with(std::move(got));
-      progress_ = vm_count_text(p.stopped()) + " stopped, " + std::to_string(p.waiting()) +
-                  " waiting; stopping " + listed_names(p.stopping_names());
-    }
-    if (inv_.has("--timeout") && deadline_.passed(now))
-      return finish_with(
-          make_error(errc::timeout, "timed out with " + progress_, background_hint()));
-    return {.what = task::step::kind::wait, .wait_ms = pause_ms, .progress = progress_};
-  }
-
-  task::step on_timer(task_clock now) override {
-    pb::Command command;
-    command.mutable_power_off_next();
-    return send_one(build::propose(frame_kind::command, command,
-                                   {.now_ms = now.wall_ms, .timeout_ms = step_timeout_ms}));
-  }
-
-  [[nodiscard]] std::string background_hint() const override {
-    return has_begun_ ? "run the command again to continue; `cluster power-off --cancel` starts "
-                        "the VMs again"
-                      : "";
-  }
+  using workflow_procedure::workflow_procedure;
 
  private:
-  static constexpr std::uint32_t pause_ms = 500;
-  static constexpr std::uint32_t step_timeout_ms = 10'000;
-  static constexpr int failures_max = 20;
-
-  const invocation inv_;
-  const operation_id op_;
-  const std::uint32_t timeout_ms_;
-  const bool asks_;
-  deadline deadline_;
-  bool has_begun_ = false;
-  int failures_ = 0;
-  std::string progress_;
+  task::step on_success(task_clock /*now*/) override {
+    pb::Answer answer;
+    for (const auto& step : follower_.seen().steps())
+      (void)answer.mutable_power_off()->ParseFromString(step.progress());
+    return finish_with_answer(std::move(answer));
+  }
 };
 
 std::unique_ptr<procedure> make_power_off(const procedure_plan& plan) {
-  return std::make_unique<power_off_procedure>(plan);
+  return plan.inv.has("--cancel") ? nullptr : std::make_unique<power_off_procedure>(plan);
 }
 
 std::string power_off_text(const command_result& r, const invocation& inv,
@@ -132,7 +83,9 @@ command_spec cluster_power_off_command() {
       contract::log_entry(stops("All VMs stop, and start again only after the hosts have been off.")
                               .unless("--cancel")
                               .asked(asking::by_name),
-                          "PowerOff"),
+                          "PowerOff")
+          .waits()
+          .needs(workflows_level, "--cancel"),
       action::request,
       power_off_request,
       make_power_off};

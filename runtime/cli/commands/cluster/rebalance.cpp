@@ -1,19 +1,18 @@
-// `cluster rebalance`: shows the cluster's plan and, with --apply, carries out one move after the
-// other. Each move relies on the room that the earlier ones have made. After an interruption the
-// current move completes, and running the command again plans the rest.
+// `cluster rebalance`: shows the cluster's plan and, with --apply, has the cluster carry out one
+// move after the other. Each move relies on the room that the earlier ones have made.
 #include "runtime/cli/commands/cluster/rebalance.hpp"
 
 #include <array>
+#include <optional>
 #include <utility>
 
-#include "messages/domain/drains.hpp"
-#include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/cluster/drains.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/task_follower.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -21,7 +20,8 @@ namespace {
 using namespace build;
 
 constexpr std::array rebalance_flags{
-    flag_spec{.name = "--apply", .help = "carry out the moves, one at a time"},
+    flag_spec{
+        .name = "--apply", .help = "carry out the moves, one at a time", .level = workflows_level},
     flag_spec{.name = "--limit",
               .value = "N",
               .help = "plan at most N moves, up to 100",
@@ -29,8 +29,8 @@ constexpr std::array rebalance_flags{
               .by_default = "20"},
     flag_spec{.name = "--timeout",
               .value = "S",
-              .help = "with --apply: give up on a move after S seconds",
-              .by_default = "1d",
+              .help = "with --apply: stop waiting after S seconds; the moves continue",
+              .by_default = "no limit",
               .offered = offered_in::calls}};
 
 result cluster_rebalance(const invocation& i, const request_context& c) {
@@ -41,109 +41,36 @@ result cluster_rebalance(const invocation& i, const request_context& c) {
   return read_request(query, i, c);
 }
 
-std::string rebalance_move_text(const pb::RebalancePlan::Move& move, const node_names& names) {
-  return std::string{move.is_replica() ? "move a replica of " : "migrate "} +
-         printable(shown_name(move.tenant(), move.name())) + " from node " + names.of(move.from()) +
-         " to node " + names.of(move.to());
-}
-
-class rebalance_procedure final : public procedure {
+class rebalance_procedure final : public workflow_procedure {
  public:
-  explicit rebalance_procedure(const procedure_plan& plan)
-      : inv_(plan.inv), move_timeout_ms_(plan.inv.has("--timeout") ? plan.timeout_ms : day_ms) {}
+  using workflow_procedure::workflow_procedure;
 
   task::step start(task_clock now) override {
+    plan_.reset();
     return send_one(cluster_rebalance(inv_, {.now_ms = now.wall_ms}));
   }
 
-  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    if (plan_) return workflow_procedure::on_reply(r, now, which);
     auto got = result_of(r);
-    if (!got.ok() && is_polling_ && is_worth_polling_again(got)) return poll_later(now);
-    if (!got.ok())
-      return plan_.ok() && plan_.answer ? stop(got.failure) : finish_with(std::move(got));
-    if (!plan_.answer) {
-      plan_ = std::move(got);
-      return begin_move(now);
-    }
-    if (!std::exchange(is_polling_, true)) return poll_later(now);
-    return check_move(got.answer->vm(), now);
-  }
-
-  task::step on_timer(task_clock /*now*/) override {
-    pb::Query q;
-    q.mutable_vm_show()->set_tenant(current().tenant());
-    q.mutable_vm_show()->set_name(current().name());
-    return send_poll(q);
-  }
-
-  [[nodiscard]] std::string background_hint() const override {
-    return is_polling_ ? "the current move continues; the others were not started" : "";
+    if (!got.ok()) return finish_with(std::move(got));
+    auto& plan = *plan_.emplace(*got.answer).mutable_rebalance();
+    pb::WorkflowStart moves;
+    *moves.mutable_rebalance()->mutable_moves() = plan.moves();
+    plan.set_is_applied(true);
+    if (!plan.moves().empty())
+      return follower_.start(workflow_request(moves, {.now_ms = now.wall_ms}), now);
+    got.answer = std::make_shared<const pb::Answer>(*plan_);
+    return finish_with(std::move(got));
   }
 
  private:
-  static constexpr std::uint32_t day_ms = 86'400'000;
-
-  [[nodiscard]] const pb::RebalancePlan::Move& current() const {
-    return plan_.answer->rebalance().moves(done_);
+  /// A rebalance that was already running has made other moves than those of this plan.
+  task::step on_success(task_clock now) override {
+    return follower_.was_running() ? start(now) : finish_with_answer(*plan_);
   }
 
-  task::step begin_move(task_clock now) {
-    is_polling_ = false;
-    if (done_ == plan_.answer->rebalance().moves_size()) {
-      auto applied = std::make_shared<pb::Answer>(*plan_.answer);
-      applied->mutable_rebalance()->set_is_applied(true);
-      plan_.answer = std::move(applied);
-      return finish_with(plan_);
-    }
-    const auto& move = current();
-    const auto fill = [&](auto& to) -> auto& {
-      to.set_tenant(move.tenant());
-      to.set_name(move.name());
-      to.set_to(move.to());
-      return to;
-    };
-    pb::Command command;
-    if (move.is_replica())
-      fill(*command.mutable_replica_move()).set_from(move.from());
-    else
-      fill(*command.mutable_vm_move()).set_only_live(true);
-    until_ = deadline{now, move_timeout_ms_};
-    auto next = send_one(propose(frame_kind::command, command, {.now_ms = now.wall_ms}));
-    next.note = rebalance_move_text(move, inv_.names());
-    return next;
-  }
-
-  task::step check_move(const pb::Vm& vm, task_clock now) {
-    if (vm.move_to() != 0 || vm.has_arrival()) return poll_later(now);
-    const node_id to{current().to()};
-    if (current().is_replica() ? replica_on(vm, to) == nullptr : vm.node() != to.value())
-      return stop(
-          make_error(errc::invalid_state, !current().is_replica() && !vm.moved().reason().empty()
-                                              ? printable(vm.moved().reason())
-                                              : "it was undone"));
-    if (!vm.disks().empty() && std::cmp_greater(vm.disks(0).copies_size(), vm.spec().copies()))
-      return poll_later(now);
-    ++done_;
-    return begin_move(now);
-  }
-
-  [[nodiscard]] task::step poll_later(task_clock now) const {
-    if (until_.passed(now)) return stop(make_error(errc::timeout, "timed out; it continues"));
-    return {.what = task::step::kind::wait, .wait_ms = 300};
-  }
-
-  [[nodiscard]] task::step stop(error why) const {
-    why.message = "could not " + rebalance_move_text(current(), inv_.names()) + ": " + why.message;
-    why.hint = "earlier moves are complete; `cluster rebalance` shows what remains";
-    return finish_with(why);
-  }
-
-  const invocation inv_;
-  const std::uint32_t move_timeout_ms_;
-  command_result plan_;
-  int done_ = 0;  // the number of completed moves
-  bool is_polling_ = false;
-  deadline until_;
+  std::optional<pb::Answer> plan_;
 };
 
 std::unique_ptr<procedure> make_rebalance(const procedure_plan& plan) {
@@ -210,7 +137,7 @@ command_spec cluster_rebalance_command() {
           rebalance_flags,
           "plan or make the moves that even out the nodes",
           "cluster rebalance --apply",
-          contract::change(harmless, "RebalancePlan"),
+          contract::change(harmless, "RebalancePlan").waits(),
           action::request,
           cluster_rebalance,
           make_rebalance};

@@ -11,17 +11,20 @@
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/task_follower.hpp"
+#include "runtime/describe/tasks.hpp"
 
 namespace blixard::cli {
 namespace {
 
-/// Indexed by pb::Task::Kind and pb::Task::Step. These names are JSON values.
+/// Indexed by pb::Task::Kind and pb::Task::State. These names are JSON values.
 constexpr std::array<std::string_view, pb::Task::Kind_ARRAYSIZE> task_kinds{
-    "unknown",  "drain",  "move",    "copy",           "verify",      "image",
-    "snapshot", "backup", "restore", "cluster-backup", "backup-test", "suspend",
-    "resume",   "import", "attach",  "maintenance",    "browse"};
-constexpr std::array<std::string_view, pb::Task::Step_ARRAYSIZE> task_steps{
-    "starting", "uploading", "downloading", "copying", "checking", "sending", "booting"};
+    "unknown",  "drain",        "move",      "copy",           "verify",      "image",
+    "snapshot", "backup",       "restore",   "cluster-backup", "backup-test", "suspend",
+    "resume",   "import",       "attach",    "maintenance",    "browse",      "rollback",
+    "replace",  "site-restore", "rebalance", "removal",        "power-off"};
+constexpr std::array<std::string_view, pb::Task::State_ARRAYSIZE> task_states{
+    "running", "done", "failed", "cancelled", "pending", "skipped"};
 
 constexpr std::array task_arg{arg_spec{.name = "ID", .kind = completes::listed, .choices = "task"}};
 constexpr std::array task_list_flags{
@@ -41,7 +44,8 @@ constexpr std::array task_list_flags{
         .repeated = true,
         .choices =
             "drain|move|copy|verify|image|snapshot|backup|restore|cluster-backup|backup-test|"
-            "suspend|resume|import|attach|maintenance|browse"},
+            "suspend|resume|import|attach|maintenance|browse|rollback|replace|site-restore|"
+            "rebalance|removal|power-off"},
     limit,
     after,
     stale};
@@ -81,6 +85,7 @@ build::result list_tasks(const invocation& i, const request_context& c) {
   const auto most = build::limit_flag(i);
   if (!most) return tl::unexpected(most.error());
   pb::Query query;
+  query.set_with_finished(true);
   auto& wanted = *query.mutable_task_list();
   wanted.set_limit(*most);
   wanted.set_after(i.value("--after").value_or(""));
@@ -93,6 +98,7 @@ build::result show_task(const invocation& i, const request_context& c) {
   if (!id) return tl::unexpected(id.error());
   pb::Query query;
   query.set_task_show(*id);
+  query.set_with_finished(true);
   return build::read_request(query, i, c);
 }
 
@@ -115,18 +121,18 @@ std::string enum_name_in(const Names& names, int number) {
 
 std::string task_age(const pb::Task& t) { return t.has_age_ms() ? format_age(t.age_ms()) : "-"; }
 
-/// Returns "12 of 17 VMs", "80 %" or "downloading, 43 % of 2.1G".
-std::string task_progress_text(const pb::Task& t) {
-  if (t.cancelled()) return "cancelled";
-  if (t.kind() == pb::Task::DRAIN && t.vms() != 0)
-    return std::to_string(t.vms_done()) + " of " + std::to_string(t.vms()) +
-           (t.vms() == 1 ? " VM" : " VMs");
-  auto percent = dash_if(!t.has_percent(), std::to_string(t.percent()) + " %");
-  if (!t.has_progress()) return percent + time_left_text(t.seconds_left());
-  const auto& p = t.progress();
-  auto step = enum_name_in(task_steps, p.step());
-  if (p.total() != 0) return step + ", " + percent + " of " + format_size(p.total());
-  return p.done() == 0 ? step : step + ", " + format_size(p.done());
+std::string task_state_name(pb::Task::State state) { return enum_name_in(task_states, state); }
+
+/// Returns "done", or "failed: " and why.
+template <class TaskOrStep>
+std::string task_outcome_text(const TaskOrStep& t) {
+  const auto& why = t.failure().message();
+  return task_state_name(t.state()) + (why.empty() ? "" : ": " + printable(why));
+}
+
+std::string step_progress_text(const pb::TaskStep& step) {
+  return step.state() == pb::Task::RUNNING && step.has_work() ? task_progress_text(step.work())
+                                                              : "";
 }
 
 std::size_t widest_line(std::string_view text) {
@@ -139,9 +145,21 @@ std::size_t widest_line(std::string_view text) {
   return widest;
 }
 
-/// Renders `task list`. Each task's first wait reason fills the remaining width of the terminal.
-std::string tasks_text(const pb::TaskItems& tasks, const invocation& inv, std::size_t columns) {
-  if (tasks.items().empty()) return "no tasks\n";
+std::string finished_tasks_text(const pb::TaskItems& tasks, std::size_t columns) {
+  if (tasks.finished().empty()) return {};
+  text_table table({">ID", "FINISHED", "BY", "ENDED", ">TOOK", "OUTCOME"});
+  for (const auto& t : tasks.finished())
+    table.add({dash_if(t.id() == 0, std::to_string(t.id())), printable(t.what()),
+               dash_if(t.by().empty(), printable(t.by())), format_utc(t.ended_ms()), task_age(t),
+               columns == any_width ? task_outcome_text(t) : task_state_name(t.state())});
+  return "\n" + table.str();
+}
+
+/// Each task's first wait reason fills the remaining width of the terminal.
+std::string running_tasks_text(const pb::TaskItems& tasks, const invocation& inv,
+                               std::size_t columns) {
+  if (tasks.items().empty())
+    return tasks.finished().empty() ? "no tasks\n" : "no tasks are running\n";
   constexpr std::size_t narrowest = 24;
   std::vector<std::vector<std::string>> rows;
   rows.reserve(static_cast<std::size_t>(tasks.items_size()));
@@ -177,12 +195,40 @@ std::string task_text(const pb::Task& t, const invocation& inv) {
   if (t.node() != 0) out.add("node", inv.names().of(t.node()));
   if (t.since_ms() != 0)
     out.add("started", format_utc(t.since_ms()) + (t.has_age_ms() ? " (" + task_age(t) + ")" : ""));
-  out.add("progress", t.cancelled() ? "cancelled; waiting for its node to stop the task"
-                                    : task_progress_text(t));
+  if (t.state() != pb::Task::RUNNING) {
+    out.add("ended", format_utc(t.ended_ms()));
+    out.add("outcome", task_outcome_text(t));
+    out.add("hint", printable(t.failure().hint()));
+  } else {
+    out.add("progress",
+            t.cancelled() ? "cancelled; waiting for its work to stop" : task_progress_text(t));
+  }
   for (int i = 0; i < t.waiting_size(); ++i)
     out.add(i == 0 ? "waiting" : "", printable(t.waiting(i)));
   if (t.more_waits() != 0) out.add("", "and " + std::to_string(t.more_waits()) + " more");
-  return out.str();
+  text_table steps({"STEP", "STATE"});
+  for (const auto& step : t.steps()) {
+    const auto progress = step_progress_text(step);
+    steps.add({printable(step.what()),
+               task_outcome_text(step) + (progress.empty() ? "" : ": " + progress)});
+  }
+  return out.str() + (steps.empty() ? "" : "\n" + steps.str());
+}
+
+template <class TaskOrStep>
+json task_error_json(const TaskOrStep& t) {
+  if (!t.has_failure()) return nullptr;
+  const auto code = static_cast<errc>(t.failure().code());
+  return {{"code", to_string(code == errc::ok ? errc::invalid_state : code)},
+          {"message", t.failure().message()},
+          {"hint", t.failure().hint()}};
+}
+
+json task_step_json(const pb::TaskStep& step) {
+  return {{"what", step.what()},
+          {"state", task_state_name(step.state())},
+          {"progress", step_progress_text(step)},
+          {"error", task_error_json(step)}};
 }
 
 json task_wait_json(const pb::Why& why, const std::string& text) {
@@ -225,15 +271,22 @@ json task_json(const pb::Task& t) {
           {"since_ms", value_or_null(t.since_ms() != 0, t.since_ms())},
           {"age_ms", value_or_null(t.has_age_ms(), t.age_ms())},
           {"back", t.back()},
-          {"cancelled", t.cancelled()},
+          {"cancelled", t.cancelled() || t.state() == pb::Task::CANCELLED},
           {"percent", value_or_null(t.has_percent(), t.percent())},
           {"seconds_left", value_or_null(t.seconds_left() != 0, t.seconds_left())},
-          {"step", value_or_null(t.has_progress(), enum_name_in(task_steps, p.step()))},
+          {"step", value_or_null(t.has_progress(), describe::name_of(p.step()))},
           {"done_bytes", value_or_null(t.has_progress(), p.done())},
           {"total_bytes", value_or_null(p.total() != 0, p.total())},
           {"done_vms", value_or_null(is_drain, t.vms_done())},
           {"total_vms", value_or_null(is_drain, t.vms())},
-          {"progress", task_progress_text(t)},
+          {"done_steps", value_or_null(t.step_count() != 0, t.steps_done())},
+          {"total_steps", value_or_null(t.step_count() != 0, t.step_count())},
+          {"state", task_state_name(t.state())},
+          {"ended_ms", value_or_null(t.ended_ms() != 0, t.ended_ms())},
+          {"error", task_error_json(t)},
+          {"steps", list_json("steps", t.steps(), task_step_json)["steps"]},
+          {"progress",
+           t.state() == pb::Task::RUNNING ? task_progress_text(t) : task_state_name(t.state())},
           {"waits", std::move(waits)},
           {"more_waits", t.more_waits()}};
 }
@@ -247,13 +300,13 @@ bool is_one_task(const pb::TaskItems& tasks, const invocation* inv) {
 const resource& task_resource() {
   static const resource all{
       .commands = {{"task", "list", no_args, task_list_flags,
-                    "list running tasks, such as drains, migrations and backups",
+                    "list running and recent tasks, such as drains and backups",
                     "task list --node 2", contract::read("TaskList"), action::request, list_tasks},
                    {"task", "show", task_arg, stale_flag,
-                    "show a task's progress and what it is waiting for", "task show 1431",
+                    "show a task's steps, and its progress or outcome", "task show 1431",
                     contract::read("Task"), action::request, show_task},
-                   {"task", "cancel", task_arg, no_flags, "cancel a running task",
-                    "task cancel 1431",
+                   {"task", "cancel", task_arg, no_flags,
+                    "cancel a running task, or dismiss a failed one", "task cancel 1431",
                     contract::log_entry(
                         destroys("The task ends, and what it has left unfinished is given up.")),
                     action::request, cancel_task}},
@@ -261,13 +314,16 @@ const resource& task_resource() {
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    const auto& tasks = r.answer->tasks();
                    return is_one_task(tasks, &inv) ? task_text(tasks.items(0), inv)
-                                                   : tasks_text(tasks, inv, columns);
+                                                   : running_tasks_text(tasks, inv, columns) +
+                                                         finished_tasks_text(tasks, columns);
                  },
                  [](const command_result& r, const invocation* inv) {
                    const auto& tasks = r.answer->tasks();
                    if (is_one_task(tasks, inv)) return task_json(tasks.items(0));
-                   return page_json("tasks", tasks.items(), task_json, tasks.truncated(),
-                                    tasks.next());
+                   auto out = page_json("tasks", tasks.items(), task_json, tasks.truncated(),
+                                        tasks.next());
+                   out.update(list_json("finished", tasks.finished(), task_json));
+                   return out;
                  }}}};
   return all;
 }

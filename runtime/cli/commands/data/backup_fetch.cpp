@@ -1,6 +1,7 @@
 // `backup restore --vm`, `backup test`, `backup attach` and `backup detach`. A node does all the
 // work (runtime/images/job_restore.cpp), and continues if the client disconnects. For a restore,
-// the client first finds the backup and the node for its disks (restore_trial.hpp).
+// the client first finds the backup and the node for its disks (restore_trial.hpp). With --restart,
+// the job is a step of a workflow, which also stops and starts the VM.
 #include <memory>
 #include <optional>
 #include <string>
@@ -15,6 +16,7 @@
 #include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/task_follower.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -74,9 +76,11 @@ class backup_fetch final : public procedure {
         job_(inv_.spec->verb == "test"     ? "test of the backup of " + inv_.args[0]
              : inv_.spec->verb == "attach" ? "attaching a backup to " + inv_.args[0]
                                            : "restore of " + inv_.value("--vm").value_or(""),
-             timeout_ms_) {}
+             timeout_ms_),
+        follower_(plan) {}
 
-  task::step start(task_clock /*now*/) override {
+  task::step start(task_clock now) override {
+    now_ = now;
     auto wanted = fetch_of(inv_);
     if (!wanted) return finish_with(wanted.error());
     fetch_ = std::move(*wanted);
@@ -85,7 +89,8 @@ class backup_fetch final : public procedure {
     return choice ? start_listing(*choice) : finish_with(choice.error());
   }
 
-  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    now_ = now;
     switch (stage_) {
       case stage::listing:
         if (auto next = listing_.on_reply(r)) return std::move(*next);
@@ -95,40 +100,45 @@ class backup_fetch final : public procedure {
       case stage::job:
         if (auto next = job_.on_reply(r)) return std::move(*next);
         return on_job_end();
+      case stage::workflow:
+        if (auto next = follower_.on_reply(r, now)) return std::move(*next);
+        return on_workflow_end();
       case stage::show:
         break;
     }
     auto shown = result_of(r);
-    for (const auto& warning : {newer_, fetched().note()})
+    shown.task_id = follower_.id();
+    for (const auto& warning : {newer_, fetched_.note()})
       if (!warning.empty()) shown.warnings.push_back(warning);
     return finish_with(std::move(shown));
   }
 
-  task::step on_confirmation(bool yes_given, task_clock /*now*/) override {
+  task::step on_confirmation(bool yes_given, task_clock now) override {
+    now_ = now;
     return yes_given ? start_job()
                      : finish_with(make_error(errc::cancelled, "nothing was restored"));
   }
 
   task::step on_timer(task_clock /*now*/) override {
+    if (stage_ == stage::workflow) return follower_.on_timer();
     return stage_ == stage::listing ? listing_.on_timer() : job_.on_timer();
   }
   std::vector<request> cleanup_requests() override { return job_.cleanup_requests(); }
-  [[nodiscard]] std::uint64_t background_task() const override { return job_.task_id(); }
-  [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
+  [[nodiscard]] std::uint64_t background_task() const override {
+    return restarts() ? follower_.id() : job_.task_id();
+  }
+  [[nodiscard]] std::string background_hint() const override {
+    return restarts() ? follower_.background_hint() : job_.background_hint();
+  }
 
  private:
-  enum class stage : std::uint8_t { listing, trial, job, show };
+  enum class stage : std::uint8_t { listing, trial, job, workflow, show };
 
   [[nodiscard]] bool is_dry_run() const { return inv_.has("--dry-run"); }
   [[nodiscard]] bool job_finds_the_same() const {
-    return !is_dry_run() && !inv_.has("--before") && !inv_.has("--cluster");
+    return !is_dry_run() && !restarts() && !inv_.has("--before") && !inv_.has("--cluster");
   }
-  [[nodiscard]] const pb::BackupFetched& fetched() const {
-    return job_.end().answer->job().fetched();
-  }
-  [[nodiscard]] std::string taken_text() const {
-    return "the backup was taken " + format_utc(fetched().taken_ms());
-  }
+  [[nodiscard]] bool restarts() const { return inv_.has("--restart"); }
 
   task::step start_listing(const pb::StoreErrand::Listing& choice) {
     pb::StoreErrand wanted;
@@ -167,15 +177,21 @@ class backup_fetch final : public procedure {
   }
 
   task::step on_trial(const command_result& got) {
+    // If an equal task has locked the VM, the cluster answers with it. Otherwise it refuses too.
+    if (got.failure.code == errc::invalid_state && restarts() && !is_dry_run()) {
+      fetch_ = trial_->fetch();
+      return start_job();
+    }
     if (!got.ok()) return finish_with(got);
     auto planned = trial_->result_of(got.answer->trials().items().at(assumes_stop_ ? 1 : 0));
-    if (planned.failure.code == errc::invalid_state && is_dry_run() && inv_.has("--replace") &&
-        !inv_.has("--accept-loss") && !std::exchange(assumes_stop_, true))
+    if (planned.failure.code == errc::invalid_state && (is_dry_run() || restarts()) &&
+        inv_.has("--replace") && !inv_.has("--accept-loss") && !std::exchange(assumes_stop_, true))
       return send_one(trial_after_stop());
     if (!newer_.empty()) planned.warnings.push_back(newer_);
     if (!planned.ok() || is_dry_run()) {
       auto end = finish_with(std::move(planned));
-      if (assumes_stop_ && end.result->ok()) end.note = "the VM must be stopped first";
+      if (assumes_stop_ && end.result->ok() && !restarts())
+        end.note = "the VM must be stopped first, which --restart does";
       return end;
     }
     fetch_ = trial_->fetch_for(planned);
@@ -202,7 +218,26 @@ class backup_fetch final : public procedure {
         });
   }
 
+  task::step start_workflow() {
+    stage_ = stage::workflow;
+    pb::WorkflowStart what;
+    if (fetch_.has_from()) *what.mutable_from() = fetch_.from();
+    (*what.mutable_replace() = fetch_).clear_from();
+    auto first = follower_.start(
+        workflow_request(what, {.now_ms = now_.wall_ms, .timeout_ms = timeout_ms_}), now_);
+    first.note = secrets_warning(fetch_.from());
+    return first;
+  }
+
+  task::step on_workflow_end() {
+    if (!follower_.end().ok()) return finish_with(follower_.end());
+    fetched_.set_vm(target_vm_of(fetch_));
+    for (const auto& step : follower_.seen().steps()) fetched_.MergeFrom(step.fetched());
+    return show_result();
+  }
+
   task::step start_job() {
+    if (restarts()) return start_workflow();
     stage_ = stage::job;
     const auto& nodes = fetch_.restore().nodes();
     pb::JobStart what;
@@ -216,16 +251,20 @@ class backup_fetch final : public procedure {
 
   task::step on_job_end() {
     if (!job_.end().ok() || !fetch_.has_restore()) return finish_with(job_.end());
+    fetched_ = job_.end().answer->job().fetched();
+    return show_result();
+  }
+
+  task::step show_result() {
     stage_ = stage::show;
-    const auto& fetched = this->fetched();
-    request_context c;
-    c.timeout_ms = timeout_ms_;
-    auto next =
-        send_one(build::show_vm_or_disk(fetch_.tenant(), fetched.vm(), fetched.is_disk(), c));
-    next.note =
-        taken_text() + (fetched.note().empty() ? "" : "; " + fetched.note()) +
-        (fetched.snapshot().empty() ? ""
-                                    : "; the replaced disks are in snapshot " + fetched.snapshot());
+    auto next = send_one(build::show_vm_or_disk(fetch_.tenant(), fetched_.vm(), fetched_.is_disk(),
+                                                {.timeout_ms = timeout_ms_}));
+    if (fetched_.taken_ms() == 0) return next;  // its node has failed just after the restore
+    next.note = "the backup was taken " + format_utc(fetched_.taken_ms()) +
+                (fetched_.note().empty() ? "" : "; " + fetched_.note()) +
+                (fetched_.snapshot().empty()
+                     ? ""
+                     : "; the replaced disks are in snapshot " + fetched_.snapshot());
     return next;
   }
 
@@ -238,6 +277,9 @@ class backup_fetch final : public procedure {
   bool assumes_stop_ = false;
   std::string newer_;  // see chosen_backup
   node_job job_;
+  task_follower follower_;
+  task_clock now_;
+  pb::BackupFetched fetched_;
 };
 
 /// Cancels the task that serves the disk, and waits until it has ended.
@@ -347,7 +389,8 @@ request build::show_vm_or_disk(const std::string& tenant, const std::string& nam
 }
 
 std::unique_ptr<procedure> make_backup_fetch(const procedure_plan& plan) {
-  return within_time_limit(plan, std::make_unique<backup_fetch>(plan));
+  auto work = std::make_unique<backup_fetch>(plan);
+  return plan.inv.has("--restart") ? std::move(work) : within_time_limit(plan, std::move(work));
 }
 
 build::result build::find_attached_backup(const invocation& i, const request_context& c) {

@@ -1,19 +1,18 @@
 // `backup restore --all`, `--label` and `--tenant`: brings back the VMs of a lost site.
 //
 //   cluster status ─► the saved state ─► vm list ─► the target's repositories ─► their manifests
-//     ─► network list, rule list ─► create networks and rules (site_plan.hpp)
-//     ─► dry runs (site_trial.hpp) ─► one job per VM, by priority ─► what is left to do
+//     ─► network list, rule list ─► the plan (site_plan.hpp) ─► dry runs (site_trial.hpp)
+//     ─► one workflow: networks and rules, then one job per VM, by priority ─► what is left to do
 //
-// The nodes do the work, as for a single VM (backup_fetch.cpp). The command can be repeated at any
-// time: it skips the VMs that exist, and sends each job to the same node again, which recognises
-// it.
+// The client only reads until it sends the workflow. The command can be repeated at any time: it
+// skips the VMs that exist, and follows the workflow if that is still running.
 #include <algorithm>
 #include <iterator>
 #include <list>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
-#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -25,30 +24,47 @@
 #include "runtime/cli/commands/data/site_trial.hpp"
 #include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/task_follower.hpp"
 
 namespace blixard::cli {
 namespace {
 
 /// A node handles four requests for targets at a time.
-constexpr std::size_t restores_at_once = 4;
+constexpr std::size_t listings_at_once = 4;
+constexpr std::size_t shows_at_once = 32;
 constexpr std::uint32_t restore_poll_ms = 200;
 /// The problems that a restore leaves to the user.
 constexpr std::array unfinished_kinds{alert_kinds::restore_unfinished.name,
                                       alert_kinds::policy_broken.name, alert_kinds::image_lost.name,
                                       alert_kinds::disk_lost.name, alert_kinds::vm_pending.name};
 
-/// The work in progress for one VM: reading its manifest, restoring it, or showing the result.
+/// The work in progress for one VM: reading its manifest, or showing the result.
 struct site_worker {
   site_vm* vm = nullptr;
   std::optional<target_request> listing = {};
-  std::optional<node_job> job = {};
-  std::string restored_name = {};
 };
+
+std::string subject_of_restore(const std::string& tenant, const std::string& vm,
+                               const std::string& disk) {
+  return tenant + "/" + vm + "/" + disk;
+}
+
+/// Names what the flags select. The cluster recognises a repeated command by it.
+std::string site_selection_text(const invocation& i) {
+  std::string out;
+  if (const auto name = i.value("--tenant")) out += " of tenant " + *name;
+  for (const auto& label : i.values("--label")) out += " with " + label;
+  if (const auto id = i.value("--cluster")) out += " from cluster " + *id;
+  if (const auto time = i.value("--before")) out += " before " + *time;
+  return out.empty() ? out : "the VMs" + out;
+}
 
 class site_restore final : public procedure {
  public:
   explicit site_restore(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), stores_(plan.timeout_ms) {}
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), stores_(plan.timeout_ms), follower_(plan) {
+    follower_.on_step = [this](const pb::TaskStep& step) { on_step(step); };
+  }
 
   task::step start(task_clock now) override {
     const auto target = build::restore_all(inv_, context(now)).and_then([this](const request&) {
@@ -64,6 +80,7 @@ class site_restore final : public procedure {
   }
 
   task::step on_timer(task_clock now) override {
+    if (stage_ == stage::workflow) return counted(follower_.on_timer());
     return counted(stage_ == stage::stores ? stores_.on_timer() : next_round(now));
   }
 
@@ -72,17 +89,8 @@ class site_restore final : public procedure {
     return counted(ask_for(stage::networks, &pb::Query::mutable_network_list));
   }
 
-  std::vector<request> cleanup_requests() override {
-    std::vector<request> out;
-    for (const auto& worker : workers_)
-      if (worker.job) std::ranges::move(worker.job->cleanup_requests(), std::back_inserter(out));
-    return out;
-  }
-
-  [[nodiscard]] std::string background_hint() const override {
-    if (stage_ != stage::restores) return {};
-    return "the restores that have begun continue: run the same command again for the others";
-  }
+  [[nodiscard]] std::string background_hint() const override { return follower_.background_hint(); }
+  [[nodiscard]] std::uint64_t background_task() const override { return follower_.id(); }
 
  private:
   enum class stage : std::uint8_t {
@@ -93,10 +101,9 @@ class site_restore final : public procedure {
     manifests,
     networks,
     rules,
-    expectation,
-    settings,
     trials,
-    restores,
+    workflow,
+    results,
     problems
   };
 
@@ -136,22 +143,21 @@ class site_restore final : public procedure {
         return on_networks(result_of(r), now);
       case stage::rules:
         return on_rules(r, now);
-      case stage::expectation:
-        if (const auto got = result_of(r); !got.ok()) return finish_with(got.failure);
-        return next_setting(now);
-      case stage::settings:
-        return on_setting(result_of(r), now);
+      case stage::workflow:
+        if (auto next = follower_.on_reply(r, now)) return std::move(*next);
+        return on_workflow_end(now);
       case stage::trials:
         return on_trial(result_of(r), now);
       case stage::problems:
         return finish_with(outcome(result_of(r)));
       case stage::manifests:
-      case stage::restores:
+      case stage::results:
         break;
     }
     on_worker_reply(*std::next(workers_.begin(), static_cast<std::ptrdiff_t>(which - round_begin_)),
                     r);
     if (--round_replies_left_ != 0) return {.what = task::step::kind::send};
+    if (stage_ == stage::results) return next_round(now);
     return {.what = task::step::kind::wait, .wait_ms = restore_poll_ms, .progress = progress()};
   }
 
@@ -219,87 +225,135 @@ class site_restore final : public procedure {
     plan_->finish();
     for (const auto& [what, command] : plan_->settings)
       if (is_dry_run() && !command.has_rule_delete()) plan_->add_note("would restore " + what);
-    if (!restores_site_ || is_dry_run()) return next_setting(now);
-    return expect_restores(now);
-  }
-
-  /// The cluster cannot tell by itself that a VM which is newer than its state is missing.
-  task::step expect_restores(task_clock now) {
-    stage_ = stage::expectation;
-    pb::Command command;
-    auto& backups = *command.mutable_restore_expect();
-    for (const auto& vm : plan_->vms)
-      if (vm.disk.empty() && vm.former_name.empty()) backups.add_backups(vm.tenant + "/" + vm.name);
-    return send_one(build::propose(frame_kind::command, command, context(now)));
-  }
-
-  task::step next_setting(task_clock now) {
-    stage_ = stage::settings;
-    if (!plan_->settings.empty() && !is_dry_run())
-      return send_one(
-          build::propose(frame_kind::command, plan_->settings.front().second, context(now)));
     stage_ = stage::trials;
     trial_ = std::make_unique<site_trial>(*plan_);
     return send_one(trial_->next_request(context(now)));
   }
 
-  /// No VM is restored without its rules, which could leave it open to anyone.
-  task::step on_setting(command_result got, task_clock now) {
-    const auto [what, command] = std::move(plan_->settings.front());
-    const bool may_fail = is_optional_setting(command);
-    plan_->settings.pop_front();
-    if (got.ok() && !command.has_rule_delete()) plan_->add_note("restored " + what);
-    if (!got.ok() && may_fail)
-      plan_->add_warning(what + " is not restored: " + got.failure.message);
-    if (got.ok() || may_fail || got.failure.code == errc::already_exists) return next_setting(now);
-    got.failure.message = "cannot restore " + printable(what) + ": " + got.failure.message;
-    got.failure.hint = "create it under that name, and run the command again";
-    return finish_with(got.failure);
-  }
-
-  task::step on_trial(const command_result& got, task_clock now) {
-    if (!got.ok()) return finish_with(got.failure);
+  task::step on_trial(command_result got, task_clock now) {
+    if (!got.ok()) return finish_with(with_failed_setting(std::move(got)));
     if (trial_->take(got.answer->trials())) return send_one(trial_->next_request(context(now)));
+    auto what = settings_to_restore();
     trial_->conclude(is_dry_run());
-    return begin_restores(now);
+    add_restores(what);
+    if (is_dry_run() || (what.site().settings().empty() && what.site().restores().empty()))
+      return ask_for(stage::problems, &pb::Query::mutable_cluster_status);
+    stage_ = stage::workflow;
+    return follower_.start(workflow_request(std::move(what), context(now)), now);
   }
 
-  // ---------------------------------------------------------------- the VMs
+  /// A dry run ends at the first setting that fails.
+  [[nodiscard]] error with_failed_setting(command_result got) const {
+    auto left = got.answer && got.answer->has_trials() ? got.answer->trials().items_size() : -1;
+    for (const auto& [what, command] : plan_->settings)
+      if (!is_optional_setting(command) && left-- == 0)
+        return make_error(got.failure.code,
+                          "cannot restore " + printable(what) + ": " + got.failure.message,
+                          "create it under that name, and run the command again");
+    return std::move(got.failure);
+  }
 
-  task::step begin_restores(task_clock now) {
-    stage_ = stage::restores;
+  // ---------------------------------------------------------------- the workflow
+
+  pb::WorkflowStart settings_to_restore() {
+    pb::WorkflowStart out;
+    auto& site = *out.mutable_site();
+    site.set_selection(site_selection_text(inv_));
+    const auto add = [&site](const std::string& what, const pb::Command& command) {
+      auto& setting = *site.add_settings();
+      setting.set_what(what);
+      setting.set_command(command.SerializeAsString());
+      setting.set_is_optional(is_optional_setting(command));
+    };
+    if (restores_site_) {  // the cluster cannot tell that a VM newer than its state is missing
+      pb::Command command;
+      auto& backups = *command.mutable_restore_expect();
+      for (const auto& vm : plan_->vms)
+        if (vm.disk.empty() && vm.former_name.empty())
+          backups.add_backups(vm.tenant + "/" + vm.name);
+      add("the list of VMs that have backups", command);
+    }
+    for (const auto& [what, command] : plan_->settings) add(what, command);
+    return out;
+  }
+
+  /// A soft member of an anti-affinity group waits for the strict ones. It can join their nodes,
+  /// but they cannot join its node. Steps begin in order, so those that wait come last.
+  void add_restores(pb::WorkflowStart& to) {
+    const auto add = [&](site_vm & vm) -> auto& {
+      restores_[subject_of_restore(vm.tenant, vm.name, vm.disk)] = &vm;
+      if (vm.fetch.has_from()) *to.mutable_from() = vm.fetch.from();
+      auto& one = *to.mutable_site()->add_restores();
+      (*one.mutable_fetch() = vm.fetch).clear_from();
+      return one;
+    };
+    std::map<std::string, std::uint32_t> after_strict;  // by tenant and group
+    std::vector<std::pair<site_vm*, std::uint32_t>> waiting;
+    for (auto& vm : plan_->vms) {
+      if (vm.result) continue;
+      const auto& group = vm.manifest.spec.placement().anti_affinity_group();
+      auto& after = after_strict[vm.tenant + "/" + group];
+      if (vm.is_soft() && after != 0) {
+        waiting.emplace_back(&vm, after);
+        continue;
+      }
+      add(vm);
+      if (!vm.is_soft() && !group.empty())
+        after = static_cast<std::uint32_t>(to.site().restores_size());
+    }
+    for (const auto& [vm, after] : waiting) add(*vm).set_after(after);
+  }
+
+  void on_step(const pb::TaskStep& step) {
+    const auto& failure = step.failure();
+    if (step.kind() == pb::TaskStep::SETTING) {
+      const bool is_news = std::exchange(last_setting_, step.name()) != step.name() &&
+                           !(restores_site_ && step.number() == 0);
+      if (step.state() == pb::Task::DONE && is_news) plan_->add_note("restored " + step.name());
+      if (step.state() == pb::Task::FAILED && step.is_optional())
+        plan_->add_warning(step.name() + " is not restored: " + failure.message());
+      if (step.state() == pb::Task::FAILED && !step.is_optional()) has_failed_setting_ = true;
+      return;
+    }
+    const auto known = restores_.extract(subject_of_restore(step.tenant(), step.vm(), step.name()));
+    if (!known) return;
+    auto& vm = *known.mapped();
+    if (!step.fetched().vm().empty()) vm.new_name = step.fetched().vm();
+    if (step.state() == pb::Task::DONE)
+      note_restore(vm, step.fetched());
+    else if (static_cast<errc>(failure.code()) == errc::already_exists)
+      plan_->add_note("skipped " + vm.shown() + ": " + failure.message());
+    else
+      vm.result = result_of(
+          step.has_failure()
+              ? make_error(static_cast<errc>(failure.code()), failure.message(), failure.hint())
+              : make_error(errc::cancelled, "the task has ended before this restore"));
+  }
+
+  task::step on_workflow_end(task_clock now) {
+    if (!follower_.has_ended() || has_failed_setting_ ||
+        follower_.seen().state() == pb::Task::CANCELLED)
+      return finish_with(follower_.end());
+    for (const auto& [subject, vm] : restores_)
+      vm->result = result_of(make_error(
+          errc::conflict, "it is not part of the task that was running", "run the command again"));
+    stage_ = stage::results;
     next_vm_ = 0;
     return next_round(now);
   }
 
-  task::step begin_work(site_worker& worker) {
+  // ---------------------------------------------------------------- reading, for each VM
+
+  [[nodiscard]] static const std::string& restored_name(const site_vm& vm) {
+    return !vm.new_name.empty() ? vm.new_name : vm.disk.empty() ? vm.name : vm.disk;
+  }
+
+  task::step begin_work(site_worker& worker, task_clock now) {
     const auto& vm = *worker.vm;
-    if (stage_ != stage::restores)
+    if (stage_ == stage::manifests)
       return worker.listing.emplace(timeout_ms_).start(plan_->listing_for(&vm));
-    pb::JobStart what;
-    what.set_lasts(true);
-    *what.mutable_restore() = vm.fetch;
-    const node_id node{vm.fetch.restore().nodes(0)};
-    worker.restored_name = !vm.new_name.empty() ? vm.new_name : vm.disk.empty() ? vm.name : vm.disk;
-    return worker.job.emplace("restore of " + vm.shown(), timeout_ms_).start(std::move(what), node);
-  }
-
-  task::step continue_work(site_worker& worker, task_clock now) const {
-    if (worker.listing) return worker.listing->on_timer();
-    if (worker.job) return worker.job->on_timer();
-    return send_one(build::show_vm_or_disk(worker.vm->tenant, worker.restored_name,
-                                           worker.vm->is_disk(), context(now)));
-  }
-
-  /// Moves the first VM that need not wait to `next_vm_`. Returns false if there is none.
-  bool select_next_vm() {
-    const auto rest = std::span{plan_->vms}.subspan(next_vm_);
-    const auto ready = std::ranges::find_if(rest, [this](const site_vm& vm) {
-      return std::ranges::none_of(workers_, [&](auto& worker) { return vm.waits_for(*worker.vm); });
-    });
-    if (ready == rest.end()) return false;
-    std::rotate(rest.begin(), ready, ready + 1);
-    return true;
+    return send_one(
+        build::show_vm_or_disk(vm.tenant, restored_name(vm), vm.is_disk(), context(now)));
   }
 
   /// Sends one request for each worker. The next round begins when all are answered.
@@ -308,11 +362,12 @@ class site_restore final : public procedure {
     std::erase_if(workers_, [](const site_worker& worker) { return worker.vm == nullptr; });
     task::step out{.what = task::step::kind::send};
     for (auto& worker : workers_)
-      out.send.push_back(std::move(continue_work(worker, now).send.front()));
-    for (; workers_.size() < restores_at_once && select_next_vm(); ++next_vm_)
+      out.send.push_back(std::move(worker.listing->on_timer().send.front()));
+    const auto most = stage_ == stage::manifests ? listings_at_once : shows_at_once;
+    for (; workers_.size() < most && next_vm_ < vms.size(); ++next_vm_)
       if (!vms[next_vm_].result)
-        out.send.push_back(
-            std::move(begin_work(workers_.emplace_back(site_worker{&vms[next_vm_]})).send.front()));
+        out.send.push_back(std::move(
+            begin_work(workers_.emplace_back(site_worker{&vms[next_vm_]}), now).send.front()));
     if (out.send.empty())
       return stage_ == stage::manifests
                  ? on_all_manifests(now)
@@ -323,27 +378,12 @@ class site_restore final : public procedure {
   }
 
   void on_worker_reply(site_worker& worker, const reply& r) {
-    auto& vm = *worker.vm;
-    if (worker.listing) {
-      if (worker.listing->on_reply(r)) return;
-      plan_->add_manifest(vm, worker.listing->end());
-    } else if (!worker.job) {
-      vm.result = result_of(r);
-    } else if (const auto next = worker.job->on_reply(r)) {
-      if (!next->progress.empty()) last_progress_ = next->progress;
+    if (!worker.listing)
+      worker.vm->result = result_of(r);
+    else if (worker.listing->on_reply(r))
       return;
-    } else if (worker.job->end().failure.code == errc::already_exists) {
-      // An interrupted run of this command may have finished it just now.
-      plan_->add_note("skipped " + vm.shown() + ": " + worker.job->end().failure.message);
-      return worker.job.reset();
-    } else if (!worker.job->end().ok()) {
-      vm.result = worker.job->end();
-    } else {
-      const auto& fetched = worker.job->end().answer->job().fetched();
-      worker.restored_name = fetched.vm();
-      note_restore(vm, fetched);
-      return worker.job.reset();
-    }
+    else
+      plan_->add_manifest(*worker.vm, worker.listing->end());
     worker.vm = nullptr;
   }
 
@@ -352,19 +392,17 @@ class site_restore final : public procedure {
     const auto remarks = (fetched.note().empty() ? "" : "; " + fetched.note()) +
                          (why.empty() ? "" : "; not started, because " + why);
     const auto text =
-        shown_name(vm.tenant, fetched.vm()) + ": restored from the backup of " +
-        format_utc(fetched.taken_ms()) + remarks +
+        shown_name(vm.tenant, restored_name(vm)) + ": restored from the backup of " +
+        format_utc(vm.backup.taken_ms()) + remarks +
         (fetched.snapshot().empty() ? "" : "; its old disks are in snapshot " + fetched.snapshot());
     remarks.empty() ? plan_->add_note(text) : plan_->add_warning(text);
-    last_progress_.clear();
   }
 
   [[nodiscard]] std::string progress() const {
     const auto is_busy = [](const site_worker& worker) { return worker.vm != nullptr; };
     const auto done = next_vm_ - static_cast<std::size_t>(std::ranges::count_if(workers_, is_busy));
-    const auto count = std::to_string(done) + " of " + std::to_string(plan_->vms.size());
-    if (stage_ == stage::manifests) return "reading the backups: " + count;
-    return count + " VMs done" + (last_progress_.empty() ? "" : "; " + last_progress_);
+    return "reading the backups: " + std::to_string(done) + " of " +
+           std::to_string(plan_->vms.size());
   }
 
   // ---------------------------------------------------------------- what is left to do
@@ -465,6 +503,7 @@ class site_restore final : public procedure {
     auto out = all.empty() ? result_of_text("there is nothing to restore\n")
                            : result_of_each(std::move(all));
     out.footer = std::move(footer);
+    if (out.each) out.task_id = follower_.id();
     return out;
   }
 
@@ -482,7 +521,10 @@ class site_restore final : public procedure {
   std::size_t requests_sent_ = 0;
   std::size_t round_begin_ = 0;  // the number of the round's first request
   std::size_t round_replies_left_ = 0;
-  std::string last_progress_;
+  task_follower follower_;
+  std::map<std::string, site_vm*> restores_;  // those that have not ended, by subject
+  std::string last_setting_;
+  bool has_failed_setting_ = false;
 };
 
 }  // namespace
@@ -494,9 +536,8 @@ bool restores_all(const invocation& i) {
 
 build::result build::restore_all(const invocation& i, const request_context& c) {
   if (!i.args.empty()) return refuse("FILE cannot be combined with --all or --label");
-  if (i.has("--no-wait"))
-    return refuse("--no-wait works only with --vm", "the client starts one restore after another");
-  for (const std::string_view flag : {"--vm", "--as", "--ip", "--port", "--taken", "--disk"})
+  for (const std::string_view flag :
+       {"--vm", "--as", "--ip", "--port", "--taken", "--disk", "--restart"})
     if (i.has(flag))
       return refuse(
           std::string{flag} + " is for a single VM, not for --all, --label or a whole --tenant",

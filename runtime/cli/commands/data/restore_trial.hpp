@@ -25,6 +25,7 @@ class restore_trial {
   restore_trial(pb::BackupFetch wanted, const chosen_backup& from);
 
   /// Returns the command for a dry run. Errors: those of archive::restore_command_of().
+  [[nodiscard]] const pb::BackupFetch& fetch() const noexcept { return wanted_; }
   [[nodiscard]] tl::expected<pb::Command, error> command() const;
   /// Returns that command's result, whose warnings list the backup's time and the differences.
   [[nodiscard]] command_result result_of(const pb::TrialResults::One& tried) const;

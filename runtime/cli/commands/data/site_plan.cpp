@@ -66,12 +66,6 @@ std::uint32_t site_vm::priority() const {
   return manifest.spec.has_priority() ? manifest.spec.priority() : default_priority;
 }
 
-bool site_vm::waits_for(const site_vm& other) const {
-  const auto& group = manifest.spec.placement().anti_affinity_group();
-  return is_soft() && !other.is_soft() && !group.empty() && tenant == other.tenant &&
-         group == other.manifest.spec.placement().anti_affinity_group();
-}
-
 site_plan::site_plan(invocation inv, pb::BackupTarget target)
     : inv_(std::move(inv)), target_(std::move(target)), choice_(*backup_choice_of(inv_)) {
   (void)build::add_constraints(inv_, "--label", labels_);

@@ -50,9 +50,6 @@ struct site_vm : chosen_backup {
   [[nodiscard]] std::string shown() const;
   [[nodiscard]] std::uint32_t priority() const;
   [[nodiscard]] bool is_soft() const { return manifest.spec.placement().soft(); }
-  /// A soft member of an anti-affinity group waits for the strict ones. It can join their nodes,
-  /// but they cannot join its node.
-  [[nodiscard]] bool waits_for(const site_vm& other) const;
 };
 
 /// Returns true if the VMs are restored even if this command of site_plan::settings fails.

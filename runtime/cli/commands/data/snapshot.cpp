@@ -6,17 +6,19 @@
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/image_holders.hpp"
 #include "messages/domain/kept_states.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/image.hpp"
-#include "runtime/cli/commands/data/rollback.hpp"
+#include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/warm.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/task_follower.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
 #include "runtime/describe/reasons.hpp"
 
@@ -39,7 +41,8 @@ constexpr std::array snapshot_create_flags{
 constexpr std::array snapshot_restore_flags{
     flag_spec{.name = "--restart",
               .help = "shut the VM down first if it runs, and start it again; disks that are newer "
-                      "than the snapshot stay as they are"},
+                      "than the snapshot stay as they are",
+              .level = workflows_level},
     flag_spec{.name = "--save-as",
               .value = "NAME",
               .help = "keep the present state as the snapshot VM@NAME, which does not expire",
@@ -192,23 +195,38 @@ tl::expected<pb::SnapshotRestore, error> rollback_of(const invocation& i) {
   out.set_image(wanted->name);
   out.set_cold(i.has("--cold"));
   out.set_force(i.has("--force"));
-  out.set_discard(i.has("--discard") || i.has("--dry-run"));  // a dry run takes no snapshot
+  out.set_discard(i.has("--discard"));
   return out;
 }
 
+bool is_single_entry(const invocation& i) { return i.has("--discard") && !i.has("--restart"); }
+
 result restore(const invocation& i, const request_context& c) {
-  return rollback_of(i).map([&](const pb::SnapshotRestore& wanted) {
+  return rollback_of(i).and_then([&](const pb::SnapshotRestore& wanted) -> result {
     pb::Command command;
     *command.mutable_snapshot_restore() = wanted;
-    return propose(frame_kind::command, command, c);
+    if (is_single_entry(i)) return propose(frame_kind::command, command, c);
+    pb::WorkflowStart start;
+    *start.mutable_rollback()->mutable_restore() = wanted;
+    start.mutable_rollback()->set_restart(i.has("--restart"));
+    start.mutable_rollback()->set_save_as(i.value("--save-as").value_or(""));
+    return workflow_request(start, c);
   });
 }
 
+class rollback_procedure final : public workflow_procedure {
+ public:
+  using workflow_procedure::workflow_procedure;
+
+ private:
+  task::step on_success(task_clock /*now*/) override {
+    const auto& task = follower_.seen();
+    return send_one(show_vm_or_disk(task.tenant(), task.vm(), false, {.timeout_ms = timeout_ms_}));
+  }
+};
+
 std::unique_ptr<procedure> make_snapshot_restore(const procedure_plan& plan) {
-  const auto wanted = rollback_of(plan.inv);
-  if (!wanted) return nullptr;
-  if (plan.inv.has("--restart") || plan.inv.has("--save-as")) return make_rollback(plan, *wanted);
-  return wanted->discard() ? nullptr : make_keeping_rollback(plan, *wanted);
+  return is_single_entry(plan.inv) ? nullptr : std::make_unique<rollback_procedure>(plan);
 }
 
 result delete_snapshot(const invocation& i, const request_context& c) {
@@ -282,7 +300,7 @@ std::string rolled_back_text(const command_result& r, const invocation& inv,
   const auto& vm = r.answer->vm();
   std::string out = vm_line(vm, inv.names());
   for (const auto& event : vm.events()) {
-    if (event.index() != r.index.value()) continue;
+    if (event.index() < (r.task_id != 0 ? r.task_id : r.index.value())) continue;
     if (event.why().code() == pb::Why::STATE_KEPT)
       out += printable(describe::sentence_for(event.why())) + "\n";
     if (event.why().code() != pb::Why::BACK_WITHOUT_DISK) continue;
@@ -313,7 +331,9 @@ const resource& snapshot_resource() {
             contract::log_entry(
                 destroys("The VM's disks return to the snapshot. Their present content is first "
                          "kept as a snapshot, unless --discard is given or the trash is off."),
-                "Vm"),
+                "Vm")
+                .waits()
+                .needs(workflows_level, "--discard"),
             action::request, restore, make_snapshot_restore},
            {"snapshot", "delete", name_arg, snapshot_flags, "delete a snapshot that no VM uses",
             "snapshot delete web@before-update",

@@ -5,6 +5,7 @@
 #include <array>
 #include <memory>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/cli/commands/data/target_request.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
@@ -42,11 +43,13 @@ inline constexpr std::array restore_flags{
     flag_spec{.name = "--all",
               .help = "restore every VM that has a backup on the target and does not exist, with "
                       "its networks and rules",
+              .level = workflows_level,
               .offered = offered_in::calls},
     flag_spec{.name = "--label",
               .value = "K=V",
               .help = "like --all, for the VMs with this label; also K, !K and K!=V",
               .repeated = true,
+              .level = workflows_level,
               .offered = offered_in::calls},
     flag_spec{
         .name = "--others-are-off",
@@ -67,6 +70,10 @@ inline constexpr std::array restore_flags{
               .help = "put all restored disks into this pool",
               .kind = completes::name,
               .by_default = "the pool that each disk had"},
+    flag_spec{.name = "--restart",
+              .help = "with --replace: shut the VM down first if it runs, and start it again",
+              .level = workflows_level,
+              .offered = offered_in::calls},
     flag_spec{.name = "--replace",
               .help = "give the existing, stopped VM the backup's disks, and keep its current ones "
                       "as a snapshot; with --all and --cluster, fail back: the VMs also get the "

@@ -163,6 +163,10 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
   if (const auto& name = out.name(); (i.has("--as") || !name.empty()) && !is_dns_label(name))
     return refuse(build::quoted(name) + " is not a name", label_hint(name));
   if (i.has("--accept-loss") && !i.has("--replace")) return refuse("--accept-loss needs --replace");
+  if (i.has("--restart") && !i.has("--replace")) return refuse("--restart needs --replace");
+  for (const std::string_view flag : {"--stopped", "--accept-loss"})
+    if (i.has(flag) && i.has("--restart"))
+      return refuse(std::string{flag} + " cannot be combined with --restart");
   for (const std::string_view flag : {"--replace", "--no-publish", "--ip", "--port"})
     if (i.has(flag) && i.has("--disk"))
       return refuse(std::string{flag} +
@@ -228,7 +232,7 @@ result build::backup_restore(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_backup_restore(const procedure_plan& plan) {
-  if (restores_all(plan.inv)) return within_time_limit(plan, make_restore_all(plan));
+  if (restores_all(plan.inv)) return make_restore_all(plan);
   if (plan.inv.has("--vm") && plan.inv.args.empty()) return make_backup_fetch(plan);
   return within_time_limit(plan, std::make_unique<restore_from_file>(plan));
 }

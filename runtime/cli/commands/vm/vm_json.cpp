@@ -203,6 +203,9 @@ const vm_key vm_keys[] = {
     {"protected", [](const pb::Vm& vm) -> json { return vm.spec().is_protected(); }},
     {"in_services", [](const pb::Vm& vm) -> json { return !vm.spec().out_of_services(); }},
     {"disconnected", [](const pb::Vm& vm) -> json { return array_of(vm.spec().disconnected()); }},
+    {"task",
+     [](const pb::Vm& vm)
+         -> json { return vm.workflow() == 0 ? json(nullptr) : json(vm.workflow()); }},
     {"unaccepted",
      [](const pb::Vm& vm)
          -> json { return std::vector(vm.unaccepted().begin(), vm.unaccepted().end()); }},

@@ -343,6 +343,7 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
     f.add("replica lag",
           "up to " + std::to_string(lag) + " s; a failover can lose the writes of that period");
   if (vm.spec().is_protected()) f.add("protection", "on");
+  if (vm.workflow() != 0) f.add("locked by", "task " + std::to_string(vm.workflow()));
   for (const auto& flag : vm.unaccepted()) f.add("not accepted", printable(flag));
   if (vm.spec().tracks_changes()) f.add("change tracking", "on, even with one replica");
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0)

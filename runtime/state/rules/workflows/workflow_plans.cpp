@@ -411,7 +411,7 @@ void authorize_workflow_start(const machine::tables& t, const pb::Command& c, pe
     *q.mutable_job_start()->mutable_restore() = fetch;
     needs::job_start(t, q, j);
   };
-  if (request.has_removal()) return j.require(pb::ROLE_ADMIN, everywhere, "`cluster remove`");
+  if (request.has_removal()) return j.require(pb::ROLE_ADMIN, everywhere, "removing a node");
   if (request.has_power_off()) return j.require(pb::ROLE_ADMIN, everywhere, "`cluster power-off`");
   if (request.has_from()) j.require(pb::ROLE_ADMIN, everywhere, "--from");
   if (request.has_rollback()) {

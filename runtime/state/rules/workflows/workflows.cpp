@@ -197,7 +197,7 @@ void begin_request(const command_context& w, const pb::Workflow& workflow, pb::T
     step.set_incarnation(w.vms_and_nodes.node(on)->incarnation());
   } else {
     permission_check j{workflow.who(), w.tables.permissions_of(workflow.who())};
-    j.require(pb::ROLE_ADMIN, everywhere, "`cluster remove`");
+    j.require(pb::ROLE_ADMIN, everywhere, "removing a node");
     if (const auto& why = j.refusal()) return refuse(answer, why->code, why->message, why->hint);
   }
   workflow_change{w, workflow}.begin(std::move(step));

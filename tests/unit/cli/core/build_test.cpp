@@ -242,7 +242,7 @@ TEST(build, nodes_and_membership) {
   EXPECT_TRUE(command_of("node cordon 2").node_cordon().cordon());
   EXPECT_FALSE(command_of("node uncordon 2").node_cordon().cordon());
   EXPECT_EQ(admin_of("cluster join 4 127.0.0.1:7004").join().address(), "127.0.0.1:7004");
-  EXPECT_EQ(admin_of("cluster remove 3").remove(), 3u);
+  EXPECT_EQ(admin_of("cluster remove 3 --no-drain").remove(), 3u);
   EXPECT_EQ(admin_of("cluster transfer 2").transfer(), 2u);
   EXPECT_TRUE(admin_of("cluster snapshot").has_snapshot());
 }

@@ -190,29 +190,6 @@ TEST_F(procedure_test, a_vm_is_not_deleted_without_the_question_if_it_cannot_be_
   EXPECT_EQ(run("vm delete db", node, false).failure.code, errc::timeout);
 }
 
-TEST_F(procedure_test, a_drain_does_not_begin_if_the_room_for_its_vms_cannot_be_checked) {
-  int checks = 0;
-  const auto node = [&](const request& q) {
-    pb::Answer a;
-    EXPECT_NE(q.kind, frame_kind::command);
-    if (q.kind == frame_kind::command || query_of(q).has_vm_explain()) {
-      ++checks;
-      a.set_error(static_cast<std::uint32_t>(errc::timeout));
-    } else if (query_of(q).has_cluster_status()) {
-      for (const std::uint64_t id : {1, 3}) {
-        auto& member = *a.mutable_status()->add_members();
-        member.set_id(id);
-        member.set_state("ready");
-      }
-    } else if (query_of(q).has_vm_list()) {
-      add_vm(a, "web", "web", 3);
-    }
-    return a;
-  };
-  EXPECT_EQ(run("node drain 3", node).failure.code, errc::timeout);
-  EXPECT_EQ(checks, 1);
-}
-
 TEST_F(procedure_test, time_at_a_prompt_does_not_count_towards_the_timeout) {
   prompt_delay_ms = 3'600'000;
   std::string line = "vm delete";
@@ -222,10 +199,9 @@ TEST_F(procedure_test, time_at_a_prompt_does_not_count_towards_the_timeout) {
   const auto node = [&](const request& q) {
     pb::Answer a;
     if (q.kind == frame_kind::admin) left_ms = q.timeout_ms;
-    if (q.kind == frame_kind::query) add_vm(a, "here", "web", 3);
     return a;
   };
-  EXPECT_TRUE(run("cluster remove 3", node).ok());
+  EXPECT_TRUE(run("cluster remove 3 --no-drain", node).ok());
   EXPECT_EQ(left_ms, 10'000u);
 }
 
@@ -430,76 +406,6 @@ TEST_F(procedure_test, disk_list_is_truncated_if_a_node_reaches_the_set_aside_li
     EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["truncated"],
               listed == limits::kept_files_max);
   }
-}
-
-TEST_F(procedure_test, removing_a_node_warns_about_its_running_vms) {
-  int removed = 0;
-  const auto node = [&](const request& q) {
-    pb::Answer a;
-    if (q.kind == frame_kind::admin) {
-      ++removed;
-      a.mutable_joined();
-      return a;
-    }
-    add_vm(a, "here", "web", 3);
-    add_vm(a, "elsewhere", "web", 1);  // a first-release leader lists VMs of all nodes
-    return a;
-  };
-  EXPECT_EQ(run("cluster remove 3", node, false).failure.code, errc::cancelled);
-  EXPECT_EQ(removed, 0);
-  EXPECT_THAT(notes, testing::ElementsAre("node 3 still runs here"));
-  EXPECT_TRUE(run("cluster remove 3", node, true).ok());
-  EXPECT_TRUE(run("cluster remove 3 --yes", node, false).ok());
-  EXPECT_TRUE(run("cluster remove 3", node, false, caller::program).ok());
-  EXPECT_EQ(removed, 3);
-}
-
-TEST_F(procedure_test, a_node_is_not_removed_if_one_of_the_reads_before_fails) {
-  for (const auto failing :
-       {pb::Query::kVmList, pb::Query::kDiskList, pb::Query::kClusterStatus, pb::Query::kTrashList})
-    for (const auto who : {caller::person, caller::program}) {
-      const auto node = [&](const request& q) {
-        pb::Answer a;
-        if (q.kind != frame_kind::query)
-          ADD_FAILURE() << "the node is removed although query " << failing << " has failed";
-        else if (query_of(q).q_case() == failing)
-          a.set_error(static_cast<std::uint32_t>(errc::timeout));
-        return a;
-      };
-      const auto r = run("cluster remove 3 --yes", node, true, who);
-      EXPECT_EQ(r.failure.code, errc::timeout);
-      EXPECT_THAT(r.failure.message, HasSubstr("the node was not removed"));
-    }
-}
-
-TEST_F(procedure_test, removing_a_node_warns_about_its_disks) {
-  const auto node = [](const request& q) {
-    pb::Answer a;
-    if (q.kind == frame_kind::admin) return a;
-    add_vm(a, "web", "web", 3);
-    add_vm(a, "stopped", "web", 3);
-    a.mutable_vms()->mutable_vms(1)->set_phase(pb::PHASE_STOPPED);
-    add_vm(a, "elsewhere", "web", 1);
-    for (auto& vm : *a.mutable_vms()->mutable_vms())
-      if (vm.spec().name() != "web") vm.add_disks()->add_copies()->set_node(3);
-    return a;
-  };
-  EXPECT_EQ(run("cluster remove 3", node, false).failure.code, errc::cancelled);
-  EXPECT_THAT(notes,
-              testing::ElementsAre("node 3 still runs web, and has disks of stopped, elsewhere"));
-}
-
-TEST_F(procedure_test, removing_a_node_warns_about_its_saved_memory) {
-  const auto node = [](const request& q) {
-    pb::Answer a;
-    if (q.kind == frame_kind::admin) return a;
-    add_vm(a, "db", "db", 3);
-    a.mutable_vms()->mutable_vms(0)->set_phase(pb::PHASE_STOPPED);
-    a.mutable_vms()->mutable_vms(0)->mutable_suspension()->set_step(pb::Suspension::SAVED);
-    return a;
-  };
-  EXPECT_EQ(run("cluster remove 3", node, false).failure.code, errc::cancelled);
-  EXPECT_THAT(notes, testing::ElementsAre("node 3 has the saved memory of db, which will be lost"));
 }
 
 TEST_F(procedure_test, an_invalid_node_argument_is_rejected) {

@@ -75,8 +75,9 @@ TEST(task, invalid_values_fail_before_anything_is_sent) {
 }
 
 TEST(task, commands_that_are_not_deduplicated_reject_an_operation_id) {
-  for (const std::string line : {"cluster join 4 127.0.0.1:7004", "cluster remove 3",
-                                 "cluster transfer 2", "cluster snapshot"}) {
+  for (const std::string line :
+       {"cluster join 4 127.0.0.1:7004", "cluster remove 3 --no-drain --yes", "cluster transfer 2",
+        "cluster snapshot"}) {
     task t{*parse_command(*split_words(line)), {"c", 1}, 1000};
     const auto s = t.start(at(0));
     ASSERT_EQ(s.what, kind::finish) << line;

@@ -7,11 +7,13 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/task.hpp"
 #include "runtime/consensus/controllers/disk_controller.hpp"
+#include "runtime/consensus/controllers/workflow_controller.hpp"
 #include "runtime/state/tables/tables.hpp"
 #include "tests/unit/combined/model/typed_commands.hpp"
 #include "tests/unit/state/idle_nodes.hpp"
@@ -57,6 +59,7 @@ class applied_stacks : public typed_commands {
 
   /// Lets the nodes report that the VMs are as they should be.
   void settle() {
+    lead_workflows();
     move_idle_disks();
     for (const auto& vm : f.sm.vms_after({}, SIZE_MAX)) {
       if (!vm->joining().empty() || std::ranges::any_of(vm->disks(), &pb::Disk::leaving)) {
@@ -106,6 +109,30 @@ class applied_stacks : public typed_commands {
  private:
   static bool is_read(const cli::request& r) {
     return r.kind == frame_kind::query || r.kind == frame_kind::local;
+  }
+
+  /// Takes the workflows as far as they get without waiting for a guest.
+  void lead_workflows() {
+    const auto propose = [this](const slice& command) {
+      if (!command.empty()) f.apply_bytes(command.text());
+    };
+    for (log_index before; std::exchange(before, f.sm.applied_index()) != f.sm.applied_index();) {
+      const auto due = workflows_.due(f.sm, f.clock_ms, workflow_ns_ += 1'000'000'000);
+      for (const auto& command : due.commands) propose(command);
+      for (const auto& request : due.requests)
+        propose(workflows_.answered(f.sm, request.id, answer_to(request), f.clock_ms));
+    }
+  }
+
+  pb::Answer answer_to(const consensus::step_request& request) {
+    if (pb::AdminRequest admin; request.kind == frame_kind::admin && parse(admin, request.body)) {
+      const auto removal = from_text<pb::ConfChange>(
+          "changes { op: CONF_REMOVE node: " + std::to_string(admin.remove()) + " }");
+      return *f.apply_bytes(removal.SerializeAsString(), entry_kind::conf).answer;
+    }
+    pb::Query query;
+    EXPECT_TRUE(parse(query, request.body));
+    return intercept(query).value_or(from_text<pb::Answer>("job { ended: true }"));
   }
 
   /// Brings unattached disks into their pools, and to the nodes of the VMs that wait for them.
@@ -200,6 +227,8 @@ class applied_stacks : public typed_commands {
 
   cli::task_clock now_{1, 1234};
   consensus::disk_controller leader_{600'000};
+  consensus::workflow_controller workflows_;
+  std::uint64_t workflow_ns_ = 0;
 };
 
 }  // namespace blixard::model

@@ -44,6 +44,10 @@ void bring_into(typed_commands& c, vm_state state) {
   if (state == vm_state::suspending || state == vm_state::suspended) ok("vm suspend db");
   if (state == vm_state::suspended) report_saved(c);
   if (state == vm_state::migrating) ok("vm migrate db");
+  if (state == vm_state::locked) {
+    const auto replace = from_text<pb::Command>("workflow_start { replace { vm: 'db' } }");
+    ASSERT_EQ(c.f.run(replace).message(), "");
+  }
   if (state == vm_state::deleting || state == vm_state::in_trash) ok("vm delete db");
   if (state == vm_state::in_trash) c.report_gone("db");
 }
@@ -149,7 +153,8 @@ TEST(vm_operations, the_state_machine_allows_and_refuses_what_the_table_says) {
 TEST(vm_operations, the_command_that_a_refusal_suggests_is_allowed) {
   for (const auto& state : vm_states())
     for (const auto& row : vm_operations()) {
-      if (row.allows(state.state) || row.refusal.empty() || state.state >= vm_state::deleting)
+      if (row.allows(state.state) || row.refusal.empty() || state.state >= vm_state::deleting ||
+          state.state == vm_state::locked)  // its hint names the task, see tests/sim/workflows
         continue;
       const auto hint = refusal_of(row.what, state.state, from_text<pb::VmSpec>("name: 'db'")).hint;
       const auto begin = hint.find('`') + 1;

@@ -139,8 +139,8 @@ TEST(vm_settings, a_disk_size_and_the_other_settings_apply_together_or_not_at_al
   ASSERT_EQ(c.type("quota set default --disk 10G --vcpus 8").message(), "");
   const auto before = c.f.vm("db").SerializeAsString();
   for (const auto& [flags, why] : {std::pair{"--vcpus 2 --disk 1G", "can only grow"},
-                                   {"--vcpus 2 --disk 50G", "quota"},
-                                   {"--vcpus 12 --disk 3G", "quota"}}) {
+                                   {"--vcpus 2 --disk 50G", "may have 10G disk"},
+                                   {"--vcpus 12 --disk 3G", "may have 8 vcpus"}}) {
     EXPECT_THAT(c.type(std::string{"vm set db "} + flags).message(), ::testing::HasSubstr(why));
     EXPECT_EQ(c.f.vm("db").SerializeAsString(), before) << flags;
   }

@@ -43,10 +43,10 @@ constexpr const char* a_drain = R"(items {
   waiting: "shop/db fits on no other node" waiting: "node 2 is down" })";
 
 TEST(cluster_tasks, builds_queries_from_the_arguments) {
-  EXPECT_EQ(
-      task_query("task list --vm db --node 2 --kind copy --kind cluster-backup"),
-      R"(task_list { tenant: "default" vm: "db" node: 2 kinds: COPY kinds: CLUSTER_BACKUP })");
-  EXPECT_EQ(task_query("task show 12"), "task_show: 12");
+  EXPECT_EQ(task_query("task list --vm db --node 2 --kind copy --kind cluster-backup"),
+            R"(with_finished: true task_list { tenant: "default" vm: "db" node: 2 )"
+            "kinds: COPY kinds: CLUSTER_BACKUP }");
+  EXPECT_EQ(task_query("task show 12"), "with_finished: true task_show: 12");
   EXPECT_EQ(task_query("task cancel web"), R"("web" is not a task ID)");
   EXPECT_EQ(task_query("task show 0"), R"("0" is not a task ID)");
 }

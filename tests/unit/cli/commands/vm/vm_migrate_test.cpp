@@ -138,10 +138,17 @@ TEST_F(vm_migrate_test, sends_a_single_command_for_scripts_and_without_a_plan) {
   ASSERT_EQ(last.what, task::step::kind::finish);
   EXPECT_TRUE(last.result->ok());
   type("vm migrate web");
-  answer("error: " + std::to_string(static_cast<int>(errc::timeout)));
+  answer("error: " + std::to_string(static_cast<int>(errc::unplaceable)));
   EXPECT_EQ(command(), unplanned);
   answer("vm { node: 1 move_to: 2 }");
   EXPECT_TRUE(last.result->ok());
+}
+
+TEST_F(vm_migrate_test, sends_no_command_if_the_plan_cannot_be_read) {
+  type("vm migrate web");
+  answer("error: " + std::to_string(static_cast<int>(errc::timeout)));
+  ASSERT_EQ(last.what, task::step::kind::finish);
+  EXPECT_EQ(last.result->failure.code, errc::timeout);
 }
 
 TEST_F(vm_migrate_test, rejects_contradictory_flags) {
