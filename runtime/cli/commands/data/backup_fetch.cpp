@@ -154,6 +154,7 @@ class backup_fetch final : public procedure {
 
   task::step on_listing(const command_result& got) {
     const auto chosen = chosen_backup::of(got);
+    if (is_transient_failure(got)) return finish_with(got);
     // The job ends with the errors that scripts know, and records any damage on the target.
     if (!chosen) return job_finds_the_same() ? start_job() : finish_with(chosen.error());
     newer_ = chosen->newer;

@@ -129,6 +129,7 @@ class image_add final : public procedure {
 
   /// The cluster checks the quota again when it adds the image.
   task::step on_quota(const command_result& got) {
+    if (is_transient_failure(got)) return finish_with(got);
     for (const auto& quota :
          (got.answer ? *got.answer : pb::Answer::default_instance()).quotas().items())
       if (const auto used = quota.used().takes().disk_bytes();

@@ -183,6 +183,8 @@ class vm_creation final : public procedure {
       query.set_image_show(spec_.image());
       return send_one(request_for(query));
     }
+    // Without the image's size, the disk could be too small.
+    if (!got.ok() && got.failure.code != errc::not_found) return finish_with(got);
     template_image_deleted_ = got.failure.code == errc::not_found && !inv_.has("--image");
     auto spec = spec_;
     if (got.ok() && !inv_.has("--disk"))

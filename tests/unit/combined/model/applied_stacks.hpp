@@ -103,6 +103,7 @@ class applied_stacks : public typed_commands {
   std::string notes;  // what the commands have printed while they ran
 
  protected:
+  pb::Answer answer_as_cluster(const cli::request& r) { return answer_to(r); }
   /// Answers a query as a node would, or leaves that to this class.
   virtual std::optional<pb::Answer> intercept(const pb::Query& /*query*/) { return std::nullopt; }
 
