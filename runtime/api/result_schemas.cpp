@@ -371,6 +371,10 @@ void result_schemas::add_assembled_results() {
                                                                2))}},
                                  1);
   named_["Export"] = named_["Report"] = object_with({{"text", text}}, 1);
+  named_["StartedTask"] = {
+      {"description", "the task, with no_wait; in a dry run, the task that would start"},
+      {"anyOf", json::array({object_with({{"task", integer()}, {"text", text}}, 2),
+                             schema_named("TaskList")})}};
   named_["SignIn"] = object_with({{"url", text}}, 1);
   named_["Done"] = object_with({{"text", text}}, 0);
   named_["Done"]["additionalProperties"] = false;

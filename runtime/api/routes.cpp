@@ -96,8 +96,7 @@ void add_api_parameters(route& r) {
        .help = "comma-separated keys to return, of the result or of each list item; the "
                "others are left out even if they are required"},
       "FIELDS");
-  if (!r.is_single_log_entry) return;
-  if (!declared.wait.states.empty())
+  if (r.is_single_log_entry && !declared.wait.states.empty())
     add(r, {.name = "wait",
             .to = parameter::target::wait,
             .help = std::string{declared.wait.help},

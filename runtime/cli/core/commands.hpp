@@ -231,7 +231,7 @@ struct contract {
   impact kind;
   consequence causes;
   std::string_view result = {};  // the name of its schema (runtime/api/result_schemas.cpp)
-  bool has_dry_run = true;       // only for impact::log_entry
+  bool has_dry_run = false;      // the API can try its log entry
   /// The feature level that `task` checks first, if the previous release lacks it. Its nodes would
   /// apply the command and ignore what they do not know. The level never decreases, so the check is
   /// safe.
@@ -249,8 +249,9 @@ struct contract {
     return {impact::change, worst, schema};
   }
   static contract log_entry(const consequence& worst, std::string_view schema = {}) {
-    return {impact::log_entry, worst, schema};
+    return {impact::log_entry, worst, schema, true};
   }
+  contract with_dry_run() { return set(has_dry_run, true); }
   contract without_dry_run() { return set(has_dry_run, false); }
   contract needs(std::uint32_t at_least, std::string_view except_with = {}) {
     works_below_with = except_with;

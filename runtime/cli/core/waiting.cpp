@@ -153,9 +153,13 @@ class object_follower final : public procedure {
 std::vector<flag_spec> with_wait_flags(const command_spec& c) {
   const auto work = c.declares.wait.work;
   std::vector<flag_spec> out{c.flags.begin(), c.flags.end()};
-  const auto add = [&out](std::string_view name, std::string_view help) {
+  const auto add = [&](std::string_view name, std::string_view help) {
+    // The API has --no-wait if the command declares the result that it then has.
+    const bool is_in_api = name == "--no-wait" && c.declares.result.ends_with("|StartedTask");
     if (std::ranges::count(out, name, &flag_spec::name) == 0)
-      out.push_back({.name = name, .help = help, .offered = offered_in::terminals});
+      out.push_back({.name = name,
+                     .help = help,
+                     .offered = is_in_api ? offered_in::calls : offered_in::terminals});
   };
   add("--wait", work == long_work::returns ? "wait until the work is done"
                 : work == long_work::waits

@@ -130,7 +130,7 @@ TEST(routes, only_single_entry_commands_support_an_operation_id_and_a_dry_run) {
     EXPECT_EQ(std::ranges::count(route_at(path).parameters, "dry_run", &parameter::name), 1)
         << path;
   }
-  for (const auto* path : {"/v1/token/create", "/v1/cluster/remove", "/v1/snapshot/create"}) {
+  for (const auto* path : {"/v1/token/create", "/v1/cluster/join", "/v1/snapshot/create"}) {
     EXPECT_FALSE(route_at(path).is_single_log_entry) << path;
     EXPECT_THAT(body_error(path, R"({"dry_run":true})"), HasSubstr("has no parameter"));
   }

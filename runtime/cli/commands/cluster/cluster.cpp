@@ -473,8 +473,9 @@ const resource& cluster_resource() {
                 destroys("The node leaves the cluster permanently, and its VMs and replicas move "
                          "away first. With --no-drain, what only this node has is lost.")
                     .asked(asking::by_name),
-                "Members")
+                "Members|StartedTask")
                 .waits()
+                .with_dry_run()
                 .needs(workflows_level, "--no-drain"),
             action::request, cluster_remove, make_removal},
            {"cluster", "transfer", node_arg, no_flags, "transfer leadership to another node",

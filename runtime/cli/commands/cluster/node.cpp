@@ -321,7 +321,7 @@ const resource& node_resource() {
                "migrate all VMs and disk replicas off a node", "node drain 2",
                contract::log_entry(
                    stops("Guests that cannot migrate live are shut down, and boot on other nodes."),
-                   "NodeList")
+                   "NodeList|StartedTask")
                    .waits("empty", "respond when the node is empty"),
                action::request, node_drain<true>, make_drain},
            command_spec{

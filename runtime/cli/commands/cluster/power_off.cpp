@@ -83,7 +83,7 @@ command_spec cluster_power_off_command() {
       contract::log_entry(stops("All VMs stop, and start again only after the hosts have been off.")
                               .unless("--cancel")
                               .asked(asking::by_name),
-                          "PowerOff")
+                          "PowerOff|StartedTask")
           .waits()
           .needs(workflows_level, "--cancel"),
       action::request,

@@ -137,7 +137,7 @@ command_spec cluster_rebalance_command() {
           rebalance_flags,
           "plan or make the moves that even out the nodes",
           "cluster rebalance --apply",
-          contract::change(harmless, "RebalancePlan").waits(),
+          contract::change(harmless, "RebalancePlan|StartedTask").waits(),
           action::request,
           cluster_rebalance,
           make_rebalance};

@@ -331,7 +331,7 @@ const resource& snapshot_resource() {
             contract::log_entry(
                 destroys("The VM's disks return to the snapshot. Their present content is first "
                          "kept as a snapshot, unless --discard is given or the trash is off."),
-                "Vm")
+                "Vm|StartedTask")
                 .waits()
                 .needs(workflows_level, "--discard"),
             action::request, restore, make_snapshot_restore},

@@ -351,7 +351,7 @@ const resource& backup_resource() {
                         destroys("With --replace, the VM stops and gets the backup's disks. Its "
                                  "present ones are kept as a snapshot, unless they are lost.")
                             .with("--replace"),
-                        "Vm|Disk|EachVm|Done")
+                        "Vm|Disk|EachVm|Done|StartedTask")
                         .waits()
                         .uploads(0),
                     action::request, backup_restore, make_backup_restore},

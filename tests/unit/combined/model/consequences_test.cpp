@@ -171,7 +171,7 @@ std::vector<std::string> random_words(const cli::command_spec& spec, std::mt1993
 TEST(consequences, no_random_command_does_more_harm_than_it_declares) {
   std::vector<const cli::command_spec*> commands;
   for (const auto& spec : cli::command_table())
-    if (spec.declares.kind == cli::impact::log_entry && spec.declares.has_dry_run)
+    if (spec.declares.has_dry_run)
       commands.insert(commands.end(), spec.group == "vm" || spec.group == "disk" ? 4 : 1, &spec);
   std::set<std::string> harmless;
   std::set<std::string> harmful;
