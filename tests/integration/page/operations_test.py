@@ -131,7 +131,7 @@ class Operations(PageCase):
         self.open("backups?tab=targets")
         b.click("Restore missing VMs")
         self.submit("Restore")
-        b.sees("Restored shop/cart")
+        b.sees("The missing VMs are restored")
         self.blixard("wait vm cart --tenant shop")
 
     def test_a_vm_with_a_ttl_is_renamed_and_then_deleted_from_the_trash(self):

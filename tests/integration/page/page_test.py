@@ -18,7 +18,8 @@ DROP_FIRST_RESPONSE = """
     let changes = 0;
     window.realFetch = window.fetch;
     window.fetch = (url, options) => realFetch(url, options).then(response =>
-      options?.method === 'POST' && !changes++ ? Promise.reject(new Error('lost')) : response);
+      options?.method === 'POST' && !options.body.includes('dry_run') && !changes++
+        ? Promise.reject(new Error('lost')) : response);
 """
 
 
@@ -115,7 +116,7 @@ class WebUiTest(PageCase):
         b.click("More")
         b.click("Delete")
         b.sees(r"^blixard vm delete staging$", "dialog .command pre")
-        b.keys(ENTER)
+        self.submit("Delete")
         b.click("Undo")
         b.sees(rf"\b{len(VMS) - 1} VMs$", "h1")
         b.click("Undelete")
@@ -226,8 +227,9 @@ class WebUiTest(PageCase):
         self.screenshot("node")
         b.click("Drain")
         b.sees(rf"{len(names)} VMs? migrates? .* to host-[12]", "dialog .notice")
+        b.sees(f"VM {names[0]} is shut down, and boots on host-[12]", ".consequences")
         self.screenshot("drain")
-        b.click("Drain")
+        self.submit("Drain")
         b.sees("No VMs are on this node", "main")
         self.assertEqual(self.demo.shell("blixard vm list --node host-3")["vms"], [])
         b.keys(ESCAPE)
@@ -370,7 +372,8 @@ class WebUiTest(PageCase):
         b.click("Now")
         b.fill("Type 1000 to confirm", "100" + ENTER)
         self.assertEqual(b.count("dialog .primary:disabled"), 1)
-        b.keys("0" + ENTER)
+        b.keys("0")
+        b.click("Delete", "dialog .primary")
         b.sees(rf"^0 of {len(VMS)} VMs$", "h1")
         self.open("activity")
         b.sees("1,000 VMs", ".events")

@@ -115,7 +115,8 @@ class Tasks(TaskCase):
             self.close_toasts()
             b.click("Actions", "[aria-label=Snapshots] summary")
             b.click("Roll back")
-            b.sees("shut down, rolled back and started again.*left unchanged: logs", ".dry-run")
+            b.sees("db is shut down and started again.*system disk of VM .*db loses", ".consequences")
+            b.sees("left unchanged: logs", ".dry-run")
             self.look("rollback")
             latest = self.counts(vm)[-1]
             self.submit("Roll back")
@@ -158,7 +159,7 @@ class Tasks(TaskCase):
             b.click("Migrate to another node")
             b.sees(f"^host-{target} .* host-{closed} Not possible: .*cordoned", ".choices label")
             self.assertEqual((b.count(".choices input"), b.count(".choices input:disabled")), (2, 1))
-            b.sees("keeps running" if is_live else "shut down, and starts again", ".dry-run")
+            b.sees("keeps running" if is_live else "shut down, and boots on", ".dry-run, .consequences")
             self.look(f"migrate-{tenant}")
             self.submit("Migrate" if is_live else "Restart and migrate")
             b.sees(f"running on host-{target}", ".subtitle")

@@ -1,7 +1,8 @@
 // Actions on a node. The drain form previews the result, which the cluster computes with its real placement code.
 import { action, taskAction } from '../components/buttons.js';
+import { runOrAsk } from '../components/form.js';
 import { messageView } from '../components/message.js';
-import { notifyDone, runNow } from '../components/run.js';
+import { notifyDone } from '../components/run.js';
 import { fullName, nodeName, pools } from '../data/cluster.js';
 import { connection } from '../data/connection.js';
 import { forecastText, outcomeText } from '../data/forecast.js';
@@ -22,7 +23,7 @@ const drain = (node, title, text, flags = {}) => action(title, 'node drain', CLU
   first: [],
   preview: ({ keep_replicas }) => forecast(cachedQuery('cluster plan', { drain: node.id, keep_replicas }),
     !keep_replicas && copyNote(node)),
-  done: (_, line) => notifyDone(`${node.name}: drain started`, line),
+  done: (_, line) => notifyDone(`${node.name}: drained`, line),
 });
 
 /** Returns all actions on a node. The first ones start or end a drain. */
@@ -31,15 +32,15 @@ export function nodeActions(node) {
     title,
     note: `node ${verb}`,
     isAllowed: isOperator('*'),
-    run: () => runNow(`node ${verb}`, [{ node: node.name, ...flags }], `${node.name}: ${message}`),
+    run: () => runOrAsk(`node ${verb}`, [{ node: node.name, ...flags }], `${node.name}: ${message}`,
+      { title: `${title}: ${node.name}`, button: title.split(' ')[0], first: [] }),
   });
   const targets = [{ node: node.name }];
   return [
     ...node.draining ? [immediate('Undrain', 'undrain', 'undrained')] : [
       drain(node, 'Prepare for a reboot', 'Its VMs migrate to their other replicas, and no disk is copied.',
         { keep_replicas: true }),
-      drain(node, 'Drain', 'Its VMs and disk replicas move to other nodes, and it accepts no new ones. '
-        + 'VMs migrate live if possible, and otherwise with a restart.'),
+      drain(node, 'Drain', 'Its VMs and disk replicas move to other nodes, and it accepts no new ones.'),
       node.cordoned ? immediate('Uncordon', 'uncordon', 'uncordoned') : immediate('Cordon', 'cordon', 'cordoned'),
     ],
     node.drained_vms > 0 && immediate('Migrate VMs back', 'undrain', 'its VMs are migrating back', { back: true }),
@@ -49,8 +50,6 @@ export function nodeActions(node) {
     action('Remove from the cluster', 'cluster remove', CLUSTER_ADMIN, {
       of: node.name,
       targets,
-      danger: true,
-      confirm: node.name,
       done: (_, line) => {
         notifyDone(`${node.name}: removed`, line);
         navigate(link(['nodes']));
@@ -82,7 +81,6 @@ function forecast({ value, failure }, note) {
   return h('div.notice', { class: value.ok ? 'good' : 'warn' },
     h('h3', forecastText({ ...value, majority: true })),
     note,
-    !value.majority && h('p', 'Do not shut this node down after the drain: the other nodes do not form a majority.'),
     value.vms.length > 0 && h('dl.reasons', value.vms.slice(0, LISTED_VMS_MAX).map(vm => h('div',
       h('dt', fullName(vm)),
       h('dd', vm.to ? migrationText(vm) : messageView([outcomeText(vm.fate), vm.note].filter(Boolean).join(': '))))),

@@ -120,7 +120,7 @@ export function diskActions(vm, disk) {
       vm ? { first: ['pool', 'live', 'in_place'], text: LIVE_MOVE_COST } : { without: ['tenant', 'live', 'in_place'] }),
     ...vm ? [item('Verify replicas', 'disk verify'), item('Detach', 'disk detach')] : [
       item('Attach to a VM', 'disk attach'),
-      item('Delete', 'disk delete', { danger: true, text: 'The disk and its data are deleted permanently.' }),
+      item('Delete', 'disk delete'),
     ],
   ];
 }
@@ -129,7 +129,7 @@ export function diskActions(vm, disk) {
 export function imageActions(image) {
   const { name, snapshot_of: vm, tenant } = image;
   const item = (title, command, target) => action(title, command, ['operator', tenant || '*'],
-    { of: name, targets: [target], without: ['tenant'], danger: true });
+    { of: name, targets: [target], without: ['tenant'] });
   return [
     { title: 'Create a VM', note: 'vm create', run: () => openCreate({ ...sourceOf(image), ...tenantParam(image) }) },
     vm && !image.vm_deleted &&

@@ -1,6 +1,6 @@
 // Lifecycle actions on one or many VMs: start, stop, restart, pause, suspend, resume and delete.
-import { openForm } from '../components/form.js';
-import { notifyDone, runNow } from '../components/run.js';
+import { openForm, runOrAsk } from '../components/form.js';
+import { notifyDone } from '../components/run.js';
 import { fullName, vmParams } from '../data/cluster.js';
 import { capitalize, plural, shortList } from '../lib/format.js';
 import { currentRoute, link, listLink, navigate, vmLink } from '../lib/route.js';
@@ -26,22 +26,13 @@ function byTenant(vms) {
   }));
 }
 
-/** Runs an action. Asks for confirmation before stopping, restarting or deleting. */
-export function runVmAction(verb, vms) {
-  const message = `${subject(vms)}: ${verb} requested`;
-  if (['start', 'pause', 'suspend', 'resume'].includes(verb)) return runNow(`vm ${verb}`, byTenant(vms), message);
-  const isDelete = verb === 'delete';
-  return openForm(`vm ${verb}`, {
-    title: `${capitalize(verb)} ${subject(vms)}?`,
-    text: vms.length > 1 ? shortList(vms.map(fullName), 8) : '',
-    button: capitalize(verb),
-    targets: byTenant(vms),
-    without: ['label', 'tenant'],
-    danger: isDelete,
-    confirm: isDelete && vms.length > 1 ? String(vms.length) : '',
-    done: (_, line, values) => isDelete ? onDeleted(vms, line, values) : notifyDone(message, line),
-  });
-}
+export const runVmAction = (verb, vms) => runOrAsk(`vm ${verb}`, byTenant(vms), `${subject(vms)}: ${verb} requested`, {
+  title: `${capitalize(verb)} ${subject(vms)}?`,
+  text: vms.length > 1 ? shortList(vms.map(fullName), 8) : '',
+  button: capitalize(verb),
+  without: ['label', 'tenant'],
+  ...verb === 'delete' && { done: (_, line, values) => onDeleted(vms, line, values) },
+});
 
 /** A guest whose disk is kept may still be shutting down. */
 function onDeleted(vms, line, { now, keep_disk }) {

@@ -41,12 +41,11 @@ function actionOf(problem, way, { action, command: words, node }) {
     [TITLES[`${name} ${words.at(-1)}`] ?? TITLES[name] ?? capitalize(name)];
   if (href) return { title, href };
   const { command, values } = parseCommand(words.filter(word => word !== '--wait').map(quoted).join(' ')) ?? {};
-  const danger = way.loses_data && action === 'run';
-  const text = [way.when && `Only ${way.when}.`, danger && 'This loses data.'].filter(Boolean).join(' ') || undefined;
+  const text = way.when ? `Only ${way.when}.` : undefined;
   return command && mayRun(command) && {
-    title: danger ? `${title} (loses data)` : title,
+    title: way.loses_data && action === 'run' ? `${title} (loses data)` : title,
     run: () => openForm(command.name,
-      { title, text, danger, ...command.reads ? { targets: [values] } : { values }, first: Object.keys(values) }),
+      { title, text, ...command.reads ? { targets: [values] } : { values }, first: Object.keys(values) }),
   };
 }
 

@@ -1,6 +1,6 @@
 // Buttons and menus for actions that change something. They are shown only to users with the required role, and are
 // disabled while the connection is down.
-import { commands } from '../data/commands.js';
+import { commands, destroys } from '../data/commands.js';
 import { outage } from '../data/connection.js';
 import { hasRole, isOperator } from '../data/permissions.js';
 import { currentRoute } from '../lib/route.js';
@@ -28,13 +28,12 @@ export const changeButton = (title, onclick, classes = '', applies = true) => ma
  *   settings that this command returns.
  */
 export function action(title, command, [role, tenant], { of = '', ...options } = {}) {
-  const question = options.danger ? `${title}: ${of}?` : `${title}: ${of}`;
+  const question = destroys(command) ? `${title}: ${of}?` : `${title}: ${of}`;
   const button = options.show ? 'Save' : title.split(' ')[0];
   const form = { title: of ? question : title, button, ...options };
   return {
     title,
     note: commands.get(command).words,
-    danger: options.danger,
     isAllowed: hasRole(role, tenant),
     run: () => options.show ? openEditForm(command, form) : openForm(command, form),
   };

@@ -1,14 +1,15 @@
 // Builds the form for any command from the node's description of it. The form shows the equivalent command line as the
-// user types, and keeps the input if the command fails.
-import { change } from '../data/api.js';
-import { commands } from '../data/commands.js';
+// user types, and keeps the input if the command fails. A command that stops or destroys something is tried first.
+import { commands, declaredHarm } from '../data/commands.js';
 import { outage } from '../data/connection.js';
 import { capitalize } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
 import { commandBox } from './command_box.js';
+import { consequencesView, namesIn, tryAll } from './consequences.js';
 import { openDialog } from './dialog.js';
 import { errorNotice } from './error_notice.js';
 import { HASHED, fieldOfFailure, fieldView, isPassword, labelOf, typedOf, valueOf } from './fields.js';
+import { TASK_COMMANDS, followerView, stepsView } from './follower.js';
 import { icon } from './icons.js';
 import { sentenceView } from './message.js';
 import { hasContent, resultView } from './result.js';
@@ -19,7 +20,7 @@ import { badge } from './widgets.js';
 const FIRST_MAX = 6;
 export const DRY_RUN_DELAY_MS = 350;
 /** These commands return as soon as their work has started. */
-const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'node drain', 'cluster maintain', 'policy run'];
+const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'cluster maintain', 'policy run'];
 
 /**
  * @typedef {object} Options
@@ -32,8 +33,6 @@ const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'node drain', 'cluster
  * @property {string[]} [first]    the fields to show first; the others are in groups, or under "More"
  * @property {Object<string, string[]>} [groups]  replaces the groups that the flags declare
  * @property {string[]} [without]  the fields to omit
- * @property {boolean} [danger]    styles the submit button as destructive
- * @property {string} [confirm]    text that the user must type before submitting
  * @property {(values: object) => any} [preview]  renders a preview of the command's effect
  * @property {(result: any, values: object) => any} [dryRun]  renders the result of a dry run, made while the user types
  * @property {object} [editor]     makes the form edit an object; see edit_form.js
@@ -44,8 +43,9 @@ const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'node drain', 'cluster
 export function openForm(name, options = {}) {
   const command = commands.get(name);
   const { targets = [{}], values = {}, without = [] } = options;
+  const omitted = [...without, ...TASK_COMMANDS.includes(name) ? ['wait', 'no_wait'] : []];
   const fields = command.fields.filter(field => !targets.some(target => field.name in target) &&
-    !without.includes(field.name));
+    !omitted.includes(field.name));
   const first = options.first ? named(fields, options.first)
     : fields.filter((field, i) => !field.isAdvanced && i < FIRST_MAX || field.name in values);
   const form = {
@@ -59,10 +59,19 @@ export function openForm(name, options = {}) {
     trial: { request: '' },
     keys: new Map(),
     confirmed: '',
+    dismiss: options.dismiss ?? (named(fields, ['cancel']).length ? 'Close' : 'Cancel'),
     close: null,
   };
   form.close = openDialog(options.title ?? name, () => formView(form));
   if (command.reads && !fields.some(field => field.required) && !outage()) submit(form);
+}
+
+/** Runs a harmless command at once, and opens the form of any other. */
+export function runOrAsk(name, requests, doneText, options = {}) {
+  const done = (_, line) => notifyDone(doneText, line);
+  if (declaredHarm(name, requests[0])) return openForm(name, { targets: requests, done, ...options });
+  const line = commandLines(name, requests);
+  return sendAll(name, requests).then(result => done(result, line), failure => notifyFailed(failure, line));
 }
 
 const named = (fields, names) => names.flatMap(wanted => fields.filter(field => field.name === wanted));
@@ -95,30 +104,50 @@ function locate(form, failure) {
 
 /** Forgets an error once the input has changed, and starts a dry run when the user pauses typing. */
 function watchInput(form) {
-  const [values] = requestsOf(form);
+  const requests = requestsOf(form);
+  const [values] = requests;
   const request = JSON.stringify(values);
   if (request === form.trial.request) return;
   if (!form.failure?.hasOtherRevision && !form.failure?.mayHaveHappened) form.failure = form.failedField = null;
   clearTimeout(form.trial.timer);
-  const isComplete = Object.keys(valuesOf(form)).length > 0 &&
+  const { name, fields, hasDryRun } = form.command;
+  const isHarmful = hasDryRun && declaredHarm(name, values);
+  const hasInput = isHarmful ? Object.keys(values).length > 0 || fields.every(field => field.flag)
+    : Object.keys(valuesOf(form)).length > 0;
+  const isTried = Boolean(form.dryRun || isHarmful) && hasInput &&
     form.fields.every(field => !field.required || field.name in values);
+  const delayMs = form.trial.request ? DRY_RUN_DELAY_MS : 0;
   // The previous result stays until the next one arrives, so that the form does not flicker.
-  const trial = form.trial = { request, view: isComplete && form.trial.view, failure: null, field: null, timer: 0 };
-  if (!form.dryRun || !isComplete) return;
-  trial.timer = setTimeout(() => change(form.command.name, { ...values, dry_run: true }).then(
-    result => { trial.view = form.dryRun(result, values); },
-    failure => Object.assign(trial, { view: null, failure, field: trial === form.trial && locate(form, failure) }),
-  ).then(redraw), DRY_RUN_DELAY_MS);
+  const { view = null, result = null } = isTried ? form.trial : {};
+  const trial = form.trial = { request, view, result, failure: null, field: null, isPending: isTried, timer: 0 };
+  if (!isTried) return;
+  trial.timer = setTimeout(() => tryAll(name, requests).then(
+    tried => ({ result: tried, view: form.dryRun?.(tried, values) }),
+    failure => ({ result: null, view: null, failure, field: trial === form.trial && locate(form, failure) }),
+  ).then(outcome => Object.assign(trial, outcome, { isPending: false })).then(redraw), delayMs);
+}
+
+/** Returns what the user must type first: the name of what ends, or the number of VMs that are destroyed. */
+function wordToConfirm({ command, trial }, requests, harm) {
+  if (harm?.asks === 'name') {
+    return String(requests[0][command.fields.find(field => !field.flag)?.name] ?? command.words.split(' ').at(-1));
+  }
+  const count = namesIn(requests).length || trial.result?.vms?.length;
+  return harm?.kind === 'destroys' && harm.asks && count > 1 ? String(count) : '';
 }
 
 async function submit(form) {
   const { command } = form;
-  Object.assign(form, { busy: true, failure: null, failedField: null, result: null });
+  Object.assign(form, { busy: true, failure: null, failedField: null, result: null, task: null });
   for (let awaited; awaited !== form.typed[HASHED];) await (awaited = form.typed[HASHED]);
   const requests = requestsOf(form);
   const line = commandLines(command.name, requests);
   try {
-    const result = await sendAll(command.name, requests, form.keys, form.editor?.revision());
+    const onTask = task => {
+      form.task = task;
+      redraw();
+    };
+    const result = await sendAll(command.name, requests, form.keys, { revision: form.editor?.revision(), onTask });
     if (!form.done && (command.reads || hasContent(result))) {
       form.result = result;
       if (form.isClosed && !command.reads) toast(() => [resultView(result), commandBox(line)], { persistent: true });
@@ -141,42 +170,52 @@ export const reveal = element => element.scrollIntoView({ block: 'nearest' });
 function formView(form) {
   watchInput(form);
   const { command, first, typed, trial, failure, failedField } = form;
-  const focused = form.confirm ? null : first.find(field => !field.isSwitch);
+  const requests = requestsOf(form);
+  const harm = declaredHarm(command.name, requests[0]);
+  const word = wordToConfirm(form, requests, harm);
+  const focused = first.find(field => !field.isSwitch && (!word || field.required));
+  // A second Enter, after the one that opened the form, must not destroy anything.
+  const isGuarded = harm?.kind === 'destroys' || Boolean(harm?.asks);
   const view = field => fieldView(field, typed, {
     autofocus: field === focused,
     placeholder: form.editor?.placeholder(field),
     failure: field === failedField ? failure : field === trial.field ? trial.failure : null,
   });
-  const isReady = !form.busy && !outage() && (!form.confirm || form.confirmed.trim() === form.confirm) &&
+  const isReady = !form.busy && !outage() && (!word || form.confirmed.trim() === word) &&
+    !(isGuarded && trial.isPending) &&
     (!form.editor || Object.keys(valuesOf(form)).length > 0);
   const onsubmit = event => {
     event.preventDefault();
     if (isReady) submit(form);
   };
-  const preview = !failure && form.preview?.(requestsOf(form)[0]);
+  const preview = !failure && form.preview?.(requests[0]);
   const forgetFailure = () => { form.failure = null; };
   return h('form', { onsubmit, mount: () => () => { form.isClosed = true; } },
-    h('div.dialog-body', { tabindex: -1 },
+    h('div.dialog-body', { tabindex: -1 }, form.busy && form.task ? followerView(form.task) : [
       h('p.muted', form.text ?? `${capitalize(command.summary)}.`),
+      consequencesView({ command: command.name, values: requests[0] }, trial.result),
+      !form.dryRun && !failure && !trial.field && trial.failure && errorNotice(trial.failure),
       first.length > 0 ? h('div.fields', first.map(view)) : preview,
       form.groups.length > 0 && h('div.groups', form.groups.map(group => groupView(group, typed, view))),
-      form.confirm && confirmation(form),
+      word && confirmation(form, word, !focused),
       first.length > 0 && preview,
+      failure && form.task && stepsView(form.task),
       failure && !failedField && h('div.outcome', { key: failure, mount: reveal }, failure.hasOtherRevision
         ? form.editor.conflictView(form.fields, typed, forgetFailure) : errorNotice(failure)),
-      form.result && h('div.outcome', { key: form.result, mount: reveal }, resultView(form.result))),
+      form.result && h('div.outcome', { key: form.result, mount: reveal }, resultView(form.result)),
+    ]),
     h('footer',
       form.dryRun && h('div.dry-run', { role: 'status' }, !failure && (trial.view || trialFailure(trial))),
-      commandBox(commandLines(command.name, requestsOf(form))),
+      commandBox(commandLines(command.name, requests)),
       h('div.buttons',
         outage() && h('small', `${outage().title}.`),
-        h('button', { type: 'button', onclick: form.close },
-          form.busy || form.result ? 'Close' : form.dismiss ?? 'Cancel'),
+        h('button', { type: 'button', onclick: form.close, autofocus: isGuarded && !focused && !word },
+          form.busy || form.result ? 'Close' : form.dismiss),
         h('button.primary', {
-          class: form.danger && 'danger',
+          class: isGuarded && 'danger',
           disabled: !isReady && !form.busy,
           'aria-busy': form.busy,
-          autofocus: !focused && !form.confirm,
+          autofocus: !focused && !isGuarded,
         }, form.busy && icon('spinner'), form.button ?? 'Run'))));
 }
 
@@ -200,11 +239,11 @@ export function groupView(group, typed, view) {
       group.fields.map(view)));
 }
 
-const confirmation = form => h('div.field',
-  h('label', { for: 'confirm' }, `Type ${form.confirm} to confirm`),
+const confirmation = (form, word, autofocus) => h('div.field',
+  h('label', { for: 'confirm' }, `Type ${word} to confirm`),
   h('input', {
     id: 'confirm',
-    autofocus: true,
+    autofocus,
     autocomplete: 'off',
     value: form.confirmed,
     oninput: ({ target }) => { form.confirmed = target.value; },

@@ -1,14 +1,15 @@
 // A drop-down menu of actions. The arrow keys move through it; Esc or a click outside closes it.
+import { destroys } from '../data/commands.js';
 import { h } from '../lib/view.js';
 import { icon } from './icons.js';
 
-/** @param {{title: string, run: () => void, danger?: boolean, disabled?: boolean, note?: string}[]} items */
+/** @param {{title: string, run: () => void, disabled?: boolean, note?: string}[]} items */
 export function menu(title, items, label = null) {
   return h('details.menu', { onkeydown, ontoggle: reveal, onfocusout: closeIfLeft },
     h('summary', { 'aria-label': label }, title, icon('down')),
     h('div', { onmousedown: event => event.preventDefault() }, items.map(item => h('button.plain', {
       key: item.title,
-      class: item.danger && 'danger',
+      class: destroys(item.note) && 'danger',
       disabled: item.disabled,
       onclick: event => {
         close(event.target.closest('details'));

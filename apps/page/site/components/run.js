@@ -8,19 +8,26 @@ import { navigate, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { commandBox } from './command_box.js';
 import { errorNotice } from './error_notice.js';
+import { follow, startsTask } from './follower.js';
 import { messageView } from './message.js';
 import { toast } from './toasts.js';
 import { badge } from './widgets.js';
 
 /** `keys` stores the idempotency key of each request that was applied, or may have been. */
-async function send(name, values, keys, revision) {
+async function send(name, values, keys, { revision = null, onTask = _ => {} }) {
   const { reads, file, words } = commands.get(name);
   if (reads) return read(name, values);
   if (file) return (file === 'upload' ? upload : download)(words, values).finally(onCommandSent);
   const request = JSON.stringify(values);
   if (!keys.has(request)) keys.set(request, newIdempotencyKey());
   try {
-    return await change(name, values, { key: keys.get(request), revision, onWarnings: notifyWarnings });
+    const isFollowed = startsTask(name, values);
+    const result = await change(name, isFollowed ? { ...values, no_wait: true } : values,
+      { key: keys.get(request), revision, onWarnings: notifyWarnings });
+    if (!isFollowed || !result.task) return result;
+    onCommandSent();
+    await follow(result.task, onTask);
+    return { task: result.task };
   } catch (failure) {
     if (!failure.mayHaveHappened) keys.delete(request);
     throw failure;
@@ -31,13 +38,13 @@ async function send(name, values, keys, revision) {
 
 /**
  * Sends the command once for each of `requests`, even if some fail. Throws the first failure, or returns the last
- * result. A retry with the same `keys` does not apply any request twice.
+ * result. A retry with the same `keys` does not apply any request twice. `options.onTask` gets the progress of a task.
  */
-export async function sendAll(name, requests, keys = new Map(), revision = null) {
+export async function sendAll(name, requests, keys = new Map(), options = {}) {
   let result;
   let first;
   for (const values of requests) {
-    result = await send(name, values, keys, revision).catch(failure => void (first ??= failure));
+    result = await send(name, values, keys, options).catch(failure => void (first ??= failure));
   }
   if (first) throw first;
   keys.clear();
@@ -59,12 +66,6 @@ const notifyWarnings = (warnings, notes) => toast(() => [
   warnings.length > 0 && h('p', badge('warn', 'warning', h('b', plural(warnings.length, 'warning')))),
   h('div.notice', [...warnings, ...notes].map(text => h('p', messageView(text)))),
 ], { persistent: warnings.length > 0 });
-
-/** Runs a command without a form. Use it for harmless commands that need no input. */
-export function runNow(name, requests, doneText) {
-  const line = commandLines(name, requests);
-  sendAll(name, requests).then(() => notifyDone(doneText, line), failure => notifyFailed(failure, line));
-}
 
 export function notifyCreated(result, line) {
   notifyDone(result.vms ? `${result.vms.length} VMs: created` : `${fullName(result)}: created`, line);

@@ -1,13 +1,15 @@
 // A form that is designed for one task, and may run several commands. (form.js generates the form of any one command.)
 // The inputs (inputs.js) write to the form's `state`, and everything else is a function of that state.
 import { change } from '../data/api.js';
-import { commandLine, commands } from '../data/commands.js';
+import { commandLine, commands, destroys } from '../data/commands.js';
 import { outage } from '../data/connection.js';
 import { h, redraw } from '../lib/view.js';
 import { commandBox } from './command_box.js';
+import { consequencesView } from './consequences.js';
 import { openDialog } from './dialog.js';
 import { errorNotice } from './error_notice.js';
 import { HASHED, fieldOfFailure } from './fields.js';
+import { followerView, stepsView } from './follower.js';
 import { DRY_RUN_DELAY_MS, reveal } from './form.js';
 import { icon } from './icons.js';
 import { notifyFailed, sendAll } from './run.js';
@@ -29,7 +31,6 @@ import { badge } from './widgets.js';
  * @property {Step[]} steps  run in order; false entries are skipped. A retry does not repeat those that succeeded.
  * @property {Step} [check]  a dry run, made while the user types. Its `value` or `failure` appears in `form.checked`.
  * @property {any} [summary]  what will happen
- * @property {boolean} [danger]
  * @property {boolean} [isBlocked]  disables the button
  * @property {() => void} [back]
  * @property {(result: any) => void} [next]  gets the last step's result, and the form stays open
@@ -80,10 +81,14 @@ function watchInput(form, { check }) {
 
 async function runSteps(form, steps) {
   let result;
+  const onTask = task => {
+    form.task = task;
+    redraw();
+  };
   for (const step of steps) {
     form.running = step;
     redraw();
-    const send = step.send ?? (values => sendAll(step.command, [values], form.keys));
+    const send = step.send ?? (values => sendAll(step.command, [values], form.keys, { onTask }));
     result = form.results.get(keyOf(step)) ??
       await send(valuesOf(step)).catch(failure => Promise.reject(located(form, failure, step)));
     form.results.set(keyOf(step), result ?? {});
@@ -93,13 +98,13 @@ async function runSteps(form, steps) {
 }
 
 async function submit(form) {
-  Object.assign(form, { running: {}, failure: null });
+  Object.assign(form, { running: {}, failure: null, task: null });
   for (let awaited; awaited !== form.state[HASHED];) await (awaited = form.state[HASHED]);
   form.input = JSON.stringify(form.state);
   const page = form.render(form);
   const line = linesOf(stepsOf(page));
   // The browser sends the steps and the uploads, so leaving the page would leave the task half done.
-  const warn = event => event.preventDefault();
+  const warn = event => form.task || event.preventDefault();
   addEventListener('beforeunload', warn);
   try {
     const result = await runSteps(form, stepsOf(page));
@@ -127,11 +132,13 @@ const outcomeView = form => [h('div.dialog-body.finished', { tabindex: 0 }, form
 
 function failureView(form, failure, steps) {
   const applied = steps.filter(step => form.results.has(keyOf(step)));
-  return h('div.outcome', { key: failure, mount: element => form.failure && reveal(element) }, errorNotice(failure),
+  return h('div.outcome', { key: failure, mount: element => form.failure && reveal(element) },
+    form.failure && form.task && stepsView(form.task), errorNotice(failure),
     applied.length > 0 && [h('small', 'Already done:'), commandBox(linesOf(applied))]);
 }
 
-function statusView({ running, checked, failure }, page) {
+function statusView({ running, checked, failure, task }, page) {
+  if (running && task) return null;
   if (running?.text) return [badge('busy', 'spinner', `${running.text}…`), running.progress?.()];
   if (failure) return badge('warn', 'warning', 'This was not completed; the reason is shown above.');
   if (checked.failure) return badge('warn', 'warning', 'This is not possible yet; the reason is shown above.');
@@ -146,15 +153,18 @@ function taskView(form) {
   if (!running) watchInput(form, page);
   const failure = form.failure ?? form.checked.failure;
   const steps = stepsOf(page);
-  const isReady = !running && !outage() && !page.isBlocked;
+  const isDestructive = steps.some(step => destroys(step.command, step.values));
+  const isReady = !running && !outage() && !page.isBlocked && !(isDestructive && form.checked.isPending);
   const onsubmit = event => {
     event.preventDefault();
     if (isReady) submit(form);
   };
   return h('form.task', { onsubmit, mount: () => () => { form.isClosed = true; } },
-    h('div.dialog-body', { tabindex: -1 },
+    h('div.dialog-body', { tabindex: -1 }, running && form.task ? followerView(form.task) : [
       h('fieldset.fields', { disabled: Boolean(running) }, page.body),
-      failure && !form.inputs.has(failure.field) && failureView(form, failure, steps)),
+      page.check && consequencesView(page.check, form.checked.value),
+      failure && !form.inputs.has(failure.field) && failureView(form, failure, steps),
+    ]),
     h('footer',
       h('div.dry-run', { role: 'status' }, statusView(form, page)),
       steps.some(step => !step.isHidden) && commandBox(linesOf(steps)),
@@ -162,6 +172,7 @@ function taskView(form) {
         page.back && h('button.back', { type: 'button', disabled: Boolean(running), onclick: page.back }, 'Back'),
         outage() && h('small', `${outage().title}.`),
         h('button', { type: 'button', onclick: form.close }, running ? 'Close' : 'Cancel'),
-        h('button.primary', { class: page.danger && 'danger', disabled: !isReady && !running, 'aria-busy': !!running },
+        h('button.primary',
+          { class: isDestructive && 'danger', disabled: !isReady && !running, 'aria-busy': !!running },
           running && icon('spinner'), page.button))));
 }

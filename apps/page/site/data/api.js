@@ -44,7 +44,8 @@ async function request(url, options, fallback, onWarnings = null) {
   const body = await response?.json().catch(() => null) ?? fallback;
   if (body.warnings || body.notes) onWarnings?.(body.warnings ?? [], body.notes ?? []);
   if (body.op !== 'ok') throw new Failure(body, response?.status);
-  return body.migration ? { ...body.result, migration: body.migration } : body.result;
+  const { result, migration, consequences } = body;
+  return migration || consequences ? { ...result, migration, consequences } : result;
 }
 
 export function read(command, values = {}) {

@@ -22,6 +22,8 @@ export function tasks() {
   return known?.length ? pollEvery(3000) : known;
 }
 
+export const finishedTasksQuery = () => cachedQuery('task list', { limit: 200 }, { everyMs: 10000 });
+
 const nodeTop = () => cachedQuery('node top', {}, { everyMs: 5000, isCostly: true, isLocal: true });
 
 /** Returns the statistics of the nodes that respond, by node id. */

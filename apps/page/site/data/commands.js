@@ -32,7 +32,11 @@ function commandOf(words, method, operation) {
   const members = method === 'post' ? membersOfBody(operation)
     : operation.parameters.map(one => ({ ...one.schema, ...one }));
   const fields = members.filter(one => !one['x-api-only']).map(one => fieldOf(one));
-  if (fileAt === undefined) return { name: words, words, summary, reads: method === 'get', fields };
+  const consequence = operation['x-consequence'];
+  const hasDryRun = members.some(one => one['x-api-only'] && one.name === 'dry_run');
+  if (fileAt === undefined) {
+    return { name: words, words, summary, reads: method === 'get', fields, consequence, hasDryRun };
+  }
   const file = method === 'put' ? 'upload' : 'download';
   if (file === 'upload') fields.unshift({ ...fieldOf({ name: 'file', required: true }), isUpload: true });
   return { name: `${words} (${file})`, words, summary, reads: false, fields, file, fileAt };
@@ -66,6 +70,17 @@ function fieldOf(member) {
     isAdvanced: group === 'Advanced',
   };
 }
+
+/** Returns what the command declares that it stops or destroys, or null if it is harmless with these parameters. */
+export function declaredHarm(name, values = {}) {
+  const declared = commands.get(name)?.consequence;
+  const hasAny = names => names.some(one => values[one]);
+  const applies = declared?.sentence && (!declared.only_with || hasAny(declared.only_with)) &&
+    !hasAny(declared.not_with ?? []);
+  return applies ? declared : null;
+}
+
+export const destroys = (name, values = {}) => declaredHarm(name, values)?.kind === 'destroys';
 
 /** Returns the shell command that is equivalent to a request. */
 export function commandLine(name, values) {

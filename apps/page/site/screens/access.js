@@ -35,8 +35,7 @@ export function accessScreen() {
 const grant = (title, targets, of = '') => action(title, 'access grant', ['admin'],
   { of, targets, values: { tenant: hasRole('admin', '*') ? '' : 'default', ...homeTenant('admin') } });
 
-const removal = (title, user) =>
-  ({ ...taskAction(title, 'access offboard', CLUSTER_ADMIN, () => openRemovePerson(user)), danger: true });
+const removal = (title, user) => taskAction(title, 'access offboard', CLUSTER_ADMIN, () => openRemovePerson(user));
 
 function userActions({ name, roles }) {
   const isPerson = name !== '*' && !name.startsWith('group:');
@@ -44,9 +43,9 @@ function userActions({ name, roles }) {
     grant('Grant a role', [{ name }], name),
     isPerson && action('Create a token', 'token create', ['admin'], { of: name, targets: [{ name }] }),
     ...roles.map(one => action(`Revoke ${roleText(one)}`, 'access revoke', ['admin', one.tenant],
-      { of: name, targets: [{ name, tenant: one.tenant }], danger: true })),
+      { of: name, targets: [{ name, tenant: one.tenant }] })),
     isPerson ? removal('Remove', { name, roles }) : name !== '*' &&
-      action('Remove', 'access delete', CLUSTER_ADMIN, { of: name, targets: [{ name }], danger: true }),
+      action('Remove', 'access delete', CLUSTER_ADMIN, { of: name, targets: [{ name }] }),
   ];
 }
 
@@ -64,11 +63,8 @@ const users = () => listCard({
 const tokenKind = ({ id, name, session, standalone }) => [!name && 'joins a host', session && 'session',
   standalone && 'standalone', id === connection.who.token && 'in use here'].filter(Boolean);
 
-const revocation = ({ id, name }) => ({
-  ...taskAction('Revoke', 'token revoke', [name === connection.who.name ? 'viewer' : 'admin'],
-    () => openRevokeToken({ id })),
-  danger: true,
-});
+const revocation = ({ id, name }) => taskAction('Revoke', 'token revoke',
+  [name === connection.who.name ? 'viewer' : 'admin'], () => openRevokeToken({ id }));
 
 const tokens = () => listCard({
   title: 'Tokens',
@@ -103,7 +99,7 @@ const quotas = () => listCard({
   nameOf: quota => quota.tenant,
   actions: ({ tenant }) => [
     action('Edit', 'quota set', CLUSTER_ADMIN, { of: tenant, targets: [{ tenant }], show: 'quota show' }),
-    action('Delete', 'quota delete', CLUSTER_ADMIN, { of: tenant, targets: [{ tenant }], danger: true }),
+    action('Delete', 'quota delete', CLUSTER_ADMIN, { of: tenant, targets: [{ tenant }] }),
   ],
   add: [action('Set a quota', 'quota set', CLUSTER_ADMIN)],
   empty: 'No tenant has a quota.',
@@ -116,7 +112,7 @@ function singleSignOn() {
   const menu = changeMenu('Change', [
     action(sso ? 'Change the provider' : 'Set up a provider', 'sso set', CLUSTER_ADMIN,
       { button: 'Save', values, first: ['issuer', 'client_id', 'groups_claim', 'secret_file'] }),
-    sso && action('Turn single sign-on off', 'sso delete', CLUSTER_ADMIN, { button: 'Turn off', danger: true }),
+    sso && action('Turn single sign-on off', 'sso delete', CLUSTER_ADMIN, { button: 'Turn off' }),
   ]);
   return (sso || failure) && card('Single sign-on', menu, !sso ? emptyNote('Not set up. Users sign in with tokens.')
     : propertyList([

@@ -1,5 +1,5 @@
 // The Activity screen: running and finished tasks, deleted VMs that can be restored, and the event log. The node
-// filters events by user and time, and the browser by text.
+// filters events by user and time; the browser filters them by text, and tasks by all three.
 import { undelete } from '../actions/vms.js';
 import { action, actionButton, changeButton } from '../components/buttons.js';
 import { errorNotice } from '../components/error_notice.js';
@@ -7,10 +7,11 @@ import { eventList, linesOfEvents } from '../components/events.js';
 import { tabs } from '../components/heading.js';
 import { messageView } from '../components/message.js';
 import { listCard } from '../components/table.js';
-import { taskCard } from '../components/tasks.js';
+import { stepsButton, taskCard } from '../components/tasks.js';
 import { timeView } from '../components/time.js';
-import { card, emptyNote, stateBadge } from '../components/widgets.js';
-import { fullName, tasks, vmParams, withNodeNames } from '../data/cluster.js';
+import { card, emptyNote, stateBadge, withNote } from '../components/widgets.js';
+import { finishedTasksQuery, fullName, tasks, vmParams, withNodeNames } from '../data/cluster.js';
+import { now } from '../data/connection.js';
 import { isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { clock, duration, plural } from '../lib/format.js';
@@ -21,19 +22,8 @@ const EVENTS_MAX = 3000;
 const LINES_MAX = 200;
 const DELETED_MAX = 10;
 const FILTERS = { '': ['All', {}], refused: ['Rejected', { failed: true }], nodes: ['Nodes', { kind: 'node' }] };
+const UNITS_MS = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
 const PERIODS = { '': 'Any time', '15m': 'Last 15m', '1h': 'Last 1h', '24h': 'Last 24h', '7d': 'Last 7d' };
-/** The kinds of events that end a task, and its result. */
-const TASK_RESULTS = {
-  'task.done': 'done',
-  'task.failed': 'failed',
-  'task.cancelled': 'cancelled',
-  'backup.done': 'done',
-  'backup.failed': 'failed',
-  'vm.moved': 'done',
-  'vm.move_failed': 'failed',
-  'vm.backup_test_passed': 'done',
-  'vm.backup_test_failed': 'failed',
-};
 
 const knownUsers = new Set();
 const filtered = new WeakMap();
@@ -61,7 +51,7 @@ const trash = deleted => card('Deleted VMs that can be restored',
       h('small', 'deleted ', timeView(vm.deleted_ms), ', expires ', timeView(vm.kept_until_ms))),
     isOperator(vm.tenant) && changeButton('Undelete', () => undelete(vm), 'small'),
     actionButton(action('Delete permanently', 'trash delete', ['operator', vm.tenant], {
-      of: fullName(vm), targets: [{ ...vmParams(vm), id: vm.id }], without: ['tenant'], danger: true,
+      of: fullName(vm), targets: [{ ...vmParams(vm), id: vm.id }], without: ['tenant'],
     }), 'small plain')))));
 
 function filterBar() {
@@ -99,24 +89,28 @@ const truncationNote = () =>
   emptyNote('Only recent events are shown. Use ', h('code', 'blixard event list'), ' to see all stored events.');
 
 function finishedTasks() {
-  const { value, failure, matches } = filteredEvents({ kind: ['task.begun', ...Object.keys(TASK_RESULTS)] });
-  const starts = new Map(value?.events.filter(({ kind }) => kind === 'task.begun').map(event => [event.name, event]));
-  const startOf = ({ kind, name }) => kind.startsWith('task.') && starts.get(name);
-  const table = {
+  const { text = '', by, since = '' } = currentRoute().query;
+  const words = text.toLowerCase().split(/\s+/).filter(Boolean);
+  const [, count, unit] = since.match(/^(\d+)(\w+)$/) ?? [];
+  const matches = task => (!by || task.by === by) && !(now() - task.ended_ms > Number(count) * UNITS_MS[unit]) &&
+    words.every(word => withNodeNames(`${clock(task.ended_ms)} ${task.what} ${task.state} ${task.by}`)
+      .toLowerCase().includes(word));
+  const entry = finishedTasksQuery();
+  for (const task of entry.value?.finished ?? []) if (task.by) knownUsers.add(task.by);
+  return listCard({
     title: 'Finished tasks',
     columns: {
-      Task: ({ text }) => messageView(text.replace(/^task \d+: | is done$/g, '')),
-      Result: ({ kind }) => stateBadge(TASK_RESULTS[kind]),
-      Finished: ({ time_ms }) => h('time', clock(time_ms)),
-      Duration: end => startOf(end) && duration(end.time_ms - startOf(end).time_ms),
-      User: end => withNodeNames(end.who || startOf(end)?.who || ''),
+      Task: ({ what, error }) => withNote(messageView(what), error && messageView(error.message)),
+      Result: ({ state }) => stateBadge(state),
+      Finished: ({ ended_ms }) => h('time', clock(ended_ms)),
+      Duration: ({ since_ms, ended_ms }) => since_ms && duration(ended_ms - since_ms),
+      User: task => withNodeNames(task.by),
+      Steps: stepsButton,
     },
-    nameOf: ({ index, kind, tenant, name }) => `${index} ${kind} ${tenant}/${name}`,
+    nameOf: ({ id, what }) => `${id} ${what}`,
     hasFilter: false,
     empty: 'No finished tasks.',
-  };
-  const ends = ({ events: all }) => all.filter(({ kind }) => kind in TASK_RESULTS).reverse();
-  return [listCard(table, { value: matches, failure }, ends), value?.events.length >= EVENTS_MAX && truncationNote()];
+  }, entry, ({ finished = [] }) => finished.filter(matches));
 }
 
 function events() {

@@ -87,6 +87,6 @@ function backupActions(vm, backup, isGone) {
       done: ({ reason, note }, line) => notifyDone(`The backup test passed: ${reason}${note && `; ${note}`}`, line),
     }),
     backup.protected ? item('Unprotect', 'backup unprotect') : item('Protect', 'backup protect'),
-    item('Delete', 'backup delete', { danger: true, text: `The backup of ${clock(backup.taken_ms)} is deleted.` }),
+    item('Delete', 'backup delete', { text: `This is the backup of ${clock(backup.taken_ms)}.` }),
   ];
 }

@@ -17,12 +17,13 @@ import { fullName, tasks } from '../data/cluster.js';
 import { allOf, screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, hasRole, homeTenant } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
-import { plural, shortList, size } from '../lib/format.js';
+import { plural, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { standbyTab } from './standby.js';
 import { testBadges } from './vm_backups.js';
 
-const TASK_KINDS = ['backup', 'restore', 'cluster-backup', 'backup-test', 'attach', 'browse'];
+const TASK_KINDS =
+  ['backup', 'restore', 'replace', 'site-restore', 'cluster-backup', 'backup-test', 'attach', 'browse'];
 const POLICY_FORM = {
   first: ['name', 'do', 'label', 'vm', 'at', 'keep', 'to', 'tenant', 'secrets', 'all'],
   groups: {
@@ -113,7 +114,7 @@ function policyActions({ name, tenant, paused }) {
     item('Edit', 'policy set',
       { ...POLICY_FORM, show: 'policy show', without: ['tenant', 'pause', 'resume', ...deniedFields()] }),
     item(paused ? 'Resume' : 'Pause', 'policy set', { first: [] }, { [toggle]: true }),
-    item('Delete', 'policy delete', { danger: true }),
+    item('Delete', 'policy delete'),
   ];
 }
 
@@ -160,8 +161,7 @@ function stores() {
       targets: [{ all: true }],
       first: ['stopped'],
       without: ['vm', 'as', 'ip', 'port', 'replace'],
-      done: ({ vms = [] }, line) =>
-        notifyDone(vms.length ? `Restored ${shortList(vms.map(vm => vm.name))}` : 'Nothing to restore', line),
+      done: ({ task }, line) => notifyDone(task ? 'The missing VMs are restored' : 'Nothing to restore', line),
     })],
     empty: 'No target has backups. Those of deleted VMs would be listed here too.',
   }, entry, list => list.stores), entry.value?.notes.map(note => emptyNote(messageView(note)))];

@@ -65,7 +65,7 @@ const networks = () => listCard({
   actions: ({ name }) => [
     action('Edit', 'network set', CLUSTER_ADMIN,
       { ...NETWORK_FORM, of: name, targets: [{ name }], show: 'network show' }),
-    action('Delete', 'network delete', CLUSTER_ADMIN, { of: name, targets: [{ name }], danger: true }),
+    action('Delete', 'network delete', CLUSTER_ADMIN, { of: name, targets: [{ name }] }),
   ],
   add: [action('Create a network', 'network create', CLUSTER_ADMIN, NETWORK_FORM)],
 }, cachedQuery('network list'), list => list.networks);
@@ -92,7 +92,7 @@ const rules = () => listCard({
   },
   nameOf: fullName,
   actions: ({ name, tenant }) => [action('Delete', 'rule delete', ['operator', tenant],
-    { of: fullName({ name, tenant }), targets: [{ name, tenant }], without: ['tenant'], danger: true })],
+    { of: fullName({ name, tenant }), targets: [{ name, tenant }], without: ['tenant'] })],
   add: [action('Create a rule', 'rule create', ['operator'], {
     values: homeTenant(),
     first: ['name', 'tenant', 'from', 'to', 'from_address', 'port', 'deny'],
@@ -113,7 +113,7 @@ function servingStatus({ serving, selected, backends }) {
 function serviceActions(service) {
   const item = (title, command, options) => action(title, command, ['operator', service.tenant],
     { of: fullName(service), targets: [vmParams(service)], without: ['tenant'], ...options });
-  return [item('Edit', 'service set', { show: 'service show' }), item('Delete', 'service delete', { danger: true })];
+  return [item('Edit', 'service set', { show: 'service show' }), item('Delete', 'service delete')];
 }
 
 const services = () => listCard({

@@ -14,6 +14,8 @@ import { number, plural, roughSize, size, sizeOf } from '../lib/format.js';
 import { nodeLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 
+const TASK_KINDS = ['drain', 'maintenance', 'rebalance', 'removal', 'power-off'];
+
 /** Renders how much of a resource the whole host uses. */
 const usageColumn = (title, key, totalKey, text) => ({ id }) => {
   const { figures, [totalKey]: total } = nodeUsage().get(id) ?? {};
@@ -80,7 +82,7 @@ export function nodesScreen() {
           !outage() && h('p.subtitle.muted', `Not allocated: ${size(memory)} of memory and ${plural(vcpus, 'vCPU')}`)),
         h('div.buttons', actionButton(invite(), ''), changeMenu('Cluster', clusterActions()))),
       issueCard(screenIssues('nodes')),
-      taskCard(tasks()?.filter(task => ['drain', 'maintenance'].includes(task.kind))),
+      taskCard(tasks()?.filter(task => TASK_KINDS.includes(task.kind))),
       listCard({ title: 'Nodes', columns, nameOf: node => node.name, actions: nodeActions },
         { value: all }, mostUrgentFirst),
       pathCards(all.length),

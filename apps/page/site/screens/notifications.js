@@ -81,5 +81,5 @@ function deliveryStatus({ delivered_ms, failure, backlog, dropped }) {
 const targetActions = ({ name }) => [
   action('Send a test message', 'notify test', CLUSTER_ADMIN,
     { of: name, targets: [{ name }], done: (_, line) => notifyDone(`${name}: the test message was accepted`, line) }),
-  action('Delete', 'notify delete', CLUSTER_ADMIN, { of: name, targets: [{ name }], danger: true }),
+  action('Delete', 'notify delete', CLUSTER_ADMIN, { of: name, targets: [{ name }] }),
 ];

@@ -85,11 +85,10 @@ export function leftoverCard(ofNodes) {
     nameOf: file => `${file.uuid} on ${file.node.name}`,
     actions: file => [action('Delete', 'disk delete', CLUSTER_OPERATOR, {
       of: `the files of ${owner(file)}`,
-      text: 'They may hold writes that no other replica has, and are deleted permanently. '
+      text: 'They may hold writes that no other replica has. '
         + 'An admin can use them again with `disk recover` instead.',
       targets: [{ disk: file.uuid, node: file.node.name }],
       without: ['tenant'],
-      danger: true,
     })],
   }, { value: files }, all => all);
 }
@@ -107,7 +106,7 @@ export const poolCard = (node = null) => listCard({
   },
   nameOf: pool => `${pool.name} on ${pool.nodeName}`,
   actions: pool => [pool.name !== 'default' && action('Remove', 'pool remove', CLUSTER_ADMIN, {
-    of: `${pool.name} on ${pool.nodeName}`, targets: [{ pool: pool.name, node: [pool.nodeName] }], danger: true,
+    of: `${pool.name} on ${pool.nodeName}`, targets: [{ pool: pool.name, node: [pool.nodeName] }],
   })],
   add: [action('Add a pool', 'pool add', CLUSTER_ADMIN, { values: node ? { node: [node.name] } : {} })],
 }, cachedQuery('pool list'), list => list.pools.filter(pool => !node || pool.node === node.id)

@@ -72,7 +72,7 @@ function statusLine(vm) {
 
 function buttons(vm) {
   const item = verb =>
-    ({ title: capitalize(verb), note: `vm ${verb}`, danger: verb === 'delete', run: () => runVmAction(verb, [vm]) });
+    ({ title: capitalize(verb), note: `vm ${verb}`, run: () => runVmAction(verb, [vm]) });
   const itemsFor = verbs => verbs.filter(verb => APPLIES[verb](vm)).map(item);
   return h('div.buttons',
     itemsFor(['start', 'resume', 'restart', 'stop']).map(({ title, run }) => changeButton(title, run)),

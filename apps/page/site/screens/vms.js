@@ -6,6 +6,7 @@ import { errorNotice } from '../components/error_notice.js';
 import { icon } from '../components/icons.js';
 import { emptyNote, stateBadge } from '../components/widgets.js';
 import { fullName } from '../data/cluster.js';
+import { destroys } from '../data/commands.js';
 import { outage } from '../data/connection.js';
 import { isOperator } from '../data/permissions.js';
 import { allMatches, searchVms, totalOf } from '../data/vm_search.js';
@@ -128,7 +129,7 @@ function head() {
   const button = verb => {
     const applicable = targets.filter(vm => APPLIES[verb](vm) && isOperator(vm.tenant));
     return changeButton(capitalize(verb), () => runVmAction(verb, applicable),
-      `small ${verb === 'delete' ? 'danger' : ''}`, applicable.length > 0);
+      `small ${destroys(`vm ${verb}`) ? 'danger' : ''}`, applicable.length > 0);
   };
   const bulkActions = () => h('div.bulk', h('b', number(targets.length), h('span', ' selected')), Object.keys(APPLIES)
     .filter(verb => !['pause', 'suspend', 'resume'].includes(verb) || targets.some(APPLIES[verb])).map(button));

@@ -17,12 +17,11 @@ function noteOf({ suitable, live, restarts_guest, reason, copied_bytes }) {
   return `${how}; ${copied_bytes ? `copies up to ${size(copied_bytes)} of disks` : 'no disk is copied'}`;
 }
 
-function summaryOf({ node, live, restarts_guest, kills_guest, reason, live_with_track_changes }) {
+function summaryOf({ node, live, restarts_guest, live_with_track_changes }) {
   if (live) return badge('good', 'check', `The guest keeps running while it moves to ${nodeName(node)}.`);
   if (!restarts_guest) return badge('good', 'check', `The VM moves to ${nodeName(node)}.`);
-  return badge('warn', 'warning', `The guest is ${kills_guest ? 'powered off' : 'shut down'}, and starts again on ` +
-    `${nodeName(node)}${reason && `: ${plain(reason)}`}.` +
-    (live_with_track_changes ? ' With the setting "Track changes", later migrations can be live.' : ''));
+  return live_with_track_changes &&
+    badge('idle', 'check', 'With the setting "Track changes", later migrations can be live.');
 }
 
 /** Lists the suitable nodes first. A preview covers at most 100 nodes. */
@@ -44,6 +43,7 @@ export const openMigrate = vm => openTask(`Migrate ${fullName(vm)}`, {}, form =>
   const plan = preview?.targets.find(one => one.suitable && nodeName(one.node) === state.to);
   // With --live, the guest cannot restart if the cluster has changed since the preview.
   const live = plan ? plan.live : !state.cold && vm.phase === 'running';
+  const step = { command: 'vm migrate', values: { ...vmParams(vm), to: state.to, cold: state.cold, live } };
   return {
     body: [
       choices.length > 0 &&
@@ -53,7 +53,8 @@ export const openMigrate = vm => openTask(`Migrate ${fullName(vm)}`, {}, form =>
     ],
     button: plan?.restarts_guest ? 'Restart and migrate' : 'Migrate',
     isBlocked: !choices.some(one => one.value === state.to && !one.disabled),
-    steps: [{ command: 'vm migrate', values: { ...vmParams(vm), to: state.to, cold: state.cold, live } }],
+    steps: [step],
+    check: plan?.restarts_guest && step,
     summary: plan ? summaryOf(plan) : !preview ? !failure && badge('idle', 'spinner', 'Checking the nodes…')
       : choices.every(one => one.disabled) && badge('warn', 'warning', 'No other node can take this VM.'),
     done: (_, line) => notifyDone(`${fullName(vm)}: migrating to ${state.to}`, line),

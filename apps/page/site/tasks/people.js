@@ -92,7 +92,6 @@ const revocationSummary = plan => plan?.revoked &&
 
 /** The general form of either command, which names what will end while the user types. */
 export const openRevocationForm = command => openForm(command, {
-  danger: true,
   dryRun: plan => [revocationSummary(plan), plan.revoked && h('small', shortList(plan.revoked.map(tokenText)))],
 });
 
@@ -103,8 +102,6 @@ export const openRevokeToken = ({ id }) => openTask(`Revoke token ${id}?`, {}, f
       id === connection.who.token && badge('bad', 'warning', 'You are signed in with it.')),
     dependents(form, token => token.id === id)],
     button: 'Revoke',
-    danger: true,
-    isBlocked: form.checked.isPending,
     steps: [step],
     check: step,
     summary: revocationSummary(form.checked.value),
@@ -133,8 +130,6 @@ export const openRemovePerson = ({ name, roles = [] }) => openTask(`Remove ${nam
       dependents(form, token => token.name === name),
     ],
     button: 'Remove',
-    danger: true,
-    isBlocked: form.checked.isPending,
     steps: [step],
     check: step,
     summary: revocationSummary(form.checked.value),

@@ -52,9 +52,9 @@ const WAYS = {
     summary: `This creates the VM ${form.state.as}, ${starts ? 'and starts it' : 'without starting it'}.`,
   }),
   replace: ({ state: { wasUp } }, { starts }) => ({
-    values: { replace: true, stopped: !wasUp },
+    values: { replace: true, restart: wasUp, stopped: !wasUp },
     summary: `The VM is ${starts ? 'shut down, restored and started again'
-      : `${wasUp ? 'shut down and ' : ''}restored, and stays stopped`}. Its present disks are kept as a snapshot.`,
+      : `${wasUp ? 'shut down and ' : ''}restored, and stays stopped`}.`,
   }),
 };
 
@@ -67,7 +67,7 @@ async function dryRun(values) {
 }
 
 function restorePage(form, wanted, vm) {
-  const { what, taken, wasUp } = form.state;
+  const { what, taken } = form.state;
   const { warnings, starts } = !form.checked.isPending && form.checked.value || {};
   const { inputs, values, summary } = WAYS[what](form, { vm, starts });
   const step = {
@@ -76,20 +76,18 @@ function restorePage(form, wanted, vm) {
     text: 'Restoring',
     progress: () => progressOf(task => task.kind === 'restore' && task.vm === (values.as ?? wanted.name)),
   };
-  const stop =
-    { command: 'vm stop', values: { ...vmParams(wanted), wait: 'stopped', timeout: '1h' }, text: 'Shutting down' };
   return {
     body: inputs,
     button: what === 'replace' ? 'Replace' : 'Restore',
-    danger: what === 'replace',
     isBlocked: !warnings,
-    steps: [what === 'replace' && wasUp && stop, step],
+    steps: [step],
     check: { ...step, send: dryRun },
     summary: warnings && [badge('good', 'check', summary),
       h('small', capitalize(withNodeNames(warnings.join('; ')).replaceAll('`', '')))],
     done: (result, line) => {
-      notifyDone(`${fullName(result)}: restored`, line);
-      if (!form.isClosed) navigate(what === 'disk' ? link(['storage']) : vmLink(result));
+      const restored = what === 'replace' ? wanted : result;
+      notifyDone(`${fullName(restored)}: restored`, line);
+      if (!form.isClosed) navigate(what === 'disk' ? link(['storage']) : vmLink(restored));
     },
   };
 }
@@ -108,8 +106,8 @@ function page(form, wanted, taken) {
   }
   const backups = list.backups.toReversed();
   if (!state.what) Object.assign(state, { what: 'files', taken, disk: name, new_disk: `${name}-restored` });
-  // The first answer about the VM may be from the cache. Once the steps have begun, they change the VM themselves.
-  if (!form.running && !form.results.size) {
+  // The first answer about the VM may be from the cache. Once the restore has begun, it changes the VM itself.
+  if (!form.running) {
     if (state.exists !== Boolean(vm)) Object.assign(state, { as: vm ? `${name}-copy` : name, starts: !vm });
     Object.assign(state, { exists: Boolean(vm), wasUp: vm?.desired !== 'stopped' });
   }

@@ -30,15 +30,10 @@ export const openSnapshot = vm => openTask(`Take a snapshot: ${fullName(vm)}`, {
   done: ({ name }, line) => notifyDone(`Snapshot ${name}: taken`, line),
 }));
 
-function rollbackSummary(vm, snapshot, keeps) {
+function newerDisks(vm, snapshot) {
   const newer = vm.disks.map(disk => disk.name)
     .filter(name => name && !snapshot.files.some(file => file.disk === name));
-  return [
-    badge('good', 'check', vm.desired === 'stopped' ? `${vm.name} is rolled back, and stays stopped.`
-      : `${vm.name} is shut down, rolled back and started again.`),
-    newer.length > 0 && badge('idle', 'storage', `Not in the snapshot, and left unchanged: ${shortList(newer)}.`),
-    !keeps && badge('warn', 'warning', 'Everything that was written since the snapshot is lost.'),
-  ];
+  return newer.length > 0 && badge('idle', 'storage', `Not in the snapshot, and left unchanged: ${shortList(newer)}.`);
 }
 
 export function openRollback(chosen) {
@@ -53,7 +48,7 @@ export function openRollback(chosen) {
     const named = state.snapshot.includes('@') ? { vm: state.snapshot }
       : { ...vmParams(wanted, 'vm'), snapshot: state.snapshot };
     const values = { ...named, restart: true, discard: !state.keeps };
-    const step = { command: 'snapshot restore', values, text: `Rolling back; the VM is ${vm?.phase}` };
+    const step = { command: 'snapshot restore', values, text: 'Rolling back' };
     return {
       body: [
         selectInput(form, 'snapshot', 'Go back to',
@@ -63,10 +58,9 @@ export function openRollback(chosen) {
           'You can then undo the rollback, for as long as the trash keeps VMs.'),
       ],
       button: 'Roll back',
-      danger: !state.keeps,
       steps: [step],
       check: step,
-      summary: form.checked.value && vm && snapshot && rollbackSummary(vm, snapshot, state.keeps),
+      summary: form.checked.value && vm && snapshot && newerDisks(vm, snapshot),
       done: (_, line) => notifyDone(`${fullName(wanted)}: rolled back`, line),
     };
   });

@@ -1,0 +1,74 @@
+// Follows a task that the cluster carries out, and shows its steps. Closing the page ends only the waiting.
+import { Failure, read } from '../data/api.js';
+import { withNodeNames } from '../data/cluster.js';
+import { hasTransientError } from '../data/query.js';
+import { capitalize, plural } from '../lib/format.js';
+import { h } from '../lib/view.js';
+import { messageView } from './message.js';
+import { badge, meter } from './widgets.js';
+
+const POLL_MS = 500;
+const STEPS_MAX = 12;
+const STEP_STYLES = {
+  pending: ['idle', 'clock'],
+  running: ['busy', 'spinner'],
+  done: ['good', 'check'],
+  failed: ['bad', 'warning'],
+};
+
+/** Says for which parameters a command starts a task with steps, which is then followed instead of waited for. */
+const STARTS_TASK = {
+  'snapshot restore': () => true,
+  'backup restore': values => values.restart || values.all || values.label,
+  'node drain': () => true,
+  'cluster rebalance': values => values.apply,
+  'cluster remove': values => !values.no_drain,
+  'cluster power-off': values => !values.cancel,
+};
+export const TASK_COMMANDS = Object.keys(STARTS_TASK);
+export const startsTask = (name, values) => !values.dry_run && STARTS_TASK[name]?.(values);
+
+/** Calls `onChange` with the task until it has ended. Throws unless it has succeeded. It outlasts an outage. */
+export async function follow(id, onChange) {
+  for (;;) {
+    const { task = null, failure = null } = await read('task show', { id })
+      .then(shown => ({ task: shown, failure: null }), caught => ({ task: null, failure: caught }));
+    // A leader of release 0.10 forgets a task when it ends.
+    if (failure?.code === 'not_found') return;
+    if (failure && (failure.code === 'unauthenticated' || !hasTransientError({ failure }))) throw failure;
+    if (task) onChange(task);
+    if (task?.state === 'done') return;
+    if (['failed', 'cancelled'].includes(task?.state)) {
+      throw new Failure({ op: 'fail', error: task.error ?? { code: 'cancelled', message: 'The task was cancelled' } });
+    }
+    await new Promise(resolve => setTimeout(resolve, POLL_MS));
+  }
+}
+
+export function progressView({ percent, progress, done_steps: done, total_steps: total }) {
+  if (total > 0) return meter('Progress', done, total, `${done} of ${plural(total, 'step')}`);
+  return percent !== null ? meter('Progress', percent, 100, progress) : progress !== '-' && h('small', progress);
+}
+
+function stepView({ what, state, progress, error }) {
+  const [tone, icon] = STEP_STYLES[state] ?? ['idle', 'stopped'];
+  const note = [state, state === 'running' && progress].filter(Boolean).join(': ');
+  return h('li', badge(tone, icon, capitalize(withNodeNames(what))), h('small', withNodeNames(note)),
+    error && h('p.muted', messageView(error.message)));
+}
+
+/** Of a long task, the steps that have failed or are running come first. */
+export function stepsView(task) {
+  const { steps = [] } = task;
+  const urgency = step => ['pending', 'running', 'failed'].indexOf(step.state);
+  const shown = steps.length > STEPS_MAX ? steps.toSorted((a, b) => urgency(b) - urgency(a)) : steps;
+  return h('div.follower',
+    h('ol.steps', shown.slice(0, STEPS_MAX).map(stepView)),
+    steps.length > STEPS_MAX && h('small', `and ${plural(steps.length - STEPS_MAX, 'more step')}`),
+    task.waits.map(wait => h('p.muted', messageView(wait.text))),
+    task.state === 'running' && progressView(task));
+}
+
+/** Replaces the inputs of a form while its task runs. */
+export const followerView = task => [stepsView(task),
+  h('p.muted', `The cluster carries out task ${task.id}, even if you close this page. Activity can cancel it.`)];
