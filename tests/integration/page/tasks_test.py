@@ -151,7 +151,9 @@ class Tasks(TaskCase):
             vm, is_live = f"{tenant}/app", tenant == "default"
             home = self.create(vm, f"--image counter --replicas {1 + is_live}")["node"]
             count = self.counts(vm)[-1]
-            target, closed = sorted({1, 2, 3} - {home})
+            # A cordon does not keep a VM from a node that has its disk.
+            replicas = [one["node"] for one in self.demo.vm(vm)["disks"][0]["copies"]]
+            target, closed = sorted({1, 2, 3} - {home}, key=lambda node: node not in replicas)
             self.blixard(f"node cordon {closed}")
             self.addCleanup(self.blixard, f"node uncordon {closed}")
             self.open(f"vm/{vm}")
