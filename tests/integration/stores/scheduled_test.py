@@ -139,6 +139,11 @@ class Scheduled(BackedUp):
         self.wait(f"both replicas of {name} are in sync",
                   lambda: [c["state"] for c in self.alice.ok("disk", "show", name)["copies"]] == ["sync"] * 2)
 
+    def wait_until_passed(self, *tenants):
+        """If a restore test could not be tried, the problems in the timeout's message say why."""
+        self.wait(f"the backups of {tenants} have passed their tests",
+                  lambda: all((self.row(tenant)["test"] or {}).get("result") == "passed" for tenant in tenants))
+
     def wait_for_problems(self, user, *kinds):
         self.wait(f"the problems are {kinds}", lambda: sorted(p["kind"] for p in user.problems()) == sorted(kinds))
 
@@ -234,7 +239,7 @@ class Scheduled(BackedUp):
         self.back_up(0, contents)
         self.set_up_standby()  # it needs backups to follow
         self.follow(0, contents)
-        self.assertEqual(self.row("default")["test"]["result"], "passed")
+        self.wait_until_passed("default")
         self.assertRegex(self.operators["shop"].text("policy", "show", "backup-shop"), "not tried .*may have 1 VMs")
         self.wait_for_problems(alice, "policy.skipped")
         self.wait_for_message("policy.skipped", "may have 1 VMs")
@@ -248,7 +253,7 @@ class Scheduled(BackedUp):
         contents = self.run_guests(1)
         self.back_up(1, contents)
         self.follow(1, contents)
-        self.assertEqual([self.row(tenant)["test"]["result"] for tenant in TENANTS], ["passed"] * 2)
+        self.wait_until_passed(*TENANTS)
         self.wait_for_message("policy.skipped", "may have 1 VMs", is_resolved=True)
         self.wait_for_message("backup.missing", "no policy backs up archive")
         alice.ok("vm", "set", "archive", "--label", "backup=none")
