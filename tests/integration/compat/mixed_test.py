@@ -8,7 +8,7 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, Case, Cluster, Exited, Node, eventually, main  # noqa: E402
+from harness import BIN, Case, Cluster, Exited, Node, eventually, main, run  # noqa: E402
 from released import LEVEL_MIN, RELEASED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
@@ -185,6 +185,43 @@ class MixedVersions(Case):
         with self.assertRaises(Exited) as refused:
             old_node.start("--join", cluster.node(1).address)
         self.assertIn("is older than that of the members", str(refused.exception))
+
+    def test_a_node_is_drained_and_a_dead_member_is_removed_during_the_update(self):
+        cluster = self.start(RELEASED, CURRENT, CURRENT, CURRENT)
+
+        def drain_with(program, number):
+            """The drain is refused while a VM cannot leave, and then moves that VM."""
+            vm = f"on-{number}"
+            words = ("ctl", "--connect", cluster.node(2).address, "node", "drain", str(number))
+            cluster.ok("vm", "create", vm, "--memory", "32M", "--command", "sleep 600", "--node", str(number), "--wait")
+            code, _, err = run(*words, program=program)
+            self.assertNotEqual(code, 0)
+            self.assertIn(vm, err)
+            self.assertEqual(cluster.ok("node", "show", str(number))["state"], "ready")
+            cluster.ok("vm", "set", vm, "--node", "any")
+            code, _, err = run(*words, program=program)
+            self.assertEqual(code, 0, err)
+            shown = cluster.ok("vm", "show", vm)
+            self.assertEqual((shown["phase"], shown["node"] == number), ("running", False))
+            cluster.ok("vm", "delete", vm, "--now", "--wait")
+            cluster.ok("node", "undrain", str(number))
+
+        for leader in (1, 2):
+            cluster.make_leader(cluster.node(leader))
+            drain_with(CURRENT, 3)
+        self.assert_same_state(cluster)
+
+        cluster.node(1).kill()
+        code, answer = cluster.ctl("cluster", "remove", "1")
+        self.assertNotEqual(code, 0)
+        self.assertIn("--no-drain", answer["error"]["message"] + answer["error"]["hint"])
+        cluster.ok("cluster", "remove", "1", "--no-drain")
+        eventually("the feature level has risen", lambda: cluster.ok("cluster", "status")["level"] > LEVEL_MIN)
+
+        drain_with(RELEASED, 4)
+        drain_with(CURRENT, 3)
+        members = cluster.ok("cluster", "remove", "4")["members"]
+        self.assertEqual([member["node"] for member in members], [2, 3])
 
 
 if __name__ == "__main__":
