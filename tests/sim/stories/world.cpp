@@ -5,6 +5,7 @@
 #include <iterator>
 #include <sstream>
 #include <utility>
+#include <variant>
 
 #include "messages/domain/principal.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -16,6 +17,7 @@
 #include "runtime/consensus/controllers/replica_controller.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/rules/cluster/simulated_nodes.hpp"
+#include "runtime/state/rules/workflows/step_checks.hpp"
 #include "tests/sim/failure.hpp"
 
 namespace blixard::sim::stories {
@@ -177,20 +179,36 @@ bool world::command(const std::string& line) {
     c.mutable_vm_create()->set_uuid(std::string(uuid_bytes, 'v'));
     c.mutable_vm_create()->set_disk_id(std::string(uuid_bytes, 'd'));
   }
-  if (c.has_snapshot_restore() && !c.snapshot_restore().discard()) keep_state();
-  return apply(std::move(c)).error() == 0;
+  const bool is_accepted = apply(std::move(c)).error() == 0;
+  run_workflow();
+  return is_accepted;
 }
 
-/// Like the client before a rollback. The rule does not count the snapshot, so it has no content.
-void world::keep_state() {
+/// Takes a rollback to its end. Its only job is the snapshot of the state that it replaces.
+void world::run_workflow() {
+  const auto& t = sm.contents();
+  for (auto due = state::active_steps(t); !due.empty(); due = state::active_steps(t)) {
+    const auto action = state::action_for(t, due[0], false);
+    pb::Command c;
+    if (std::holds_alternative<pb::Query>(action)) {
+      const auto job = keep_state(node_id{due[0].step->node()});
+      *c.mutable_workflow_advance() = *state::outcome_of_request(t, state::active_steps(t)[0], job);
+    } else {
+      *c.mutable_workflow_advance() = std::get<pb::WorkflowAdvance>(action);
+    }
+    if (apply(std::move(c)).error() != 0) throw failure("a rollback ends", summary());
+  }
+}
+
+/// Returns the answer of the ended job. The rule does not count the snapshot, so it has no content.
+pb::Answer world::keep_state(node_id source) {
   const auto v = vm();
-  const auto& all = v->disks(0).copies();
-  const auto source = std::ranges::find_if(all, [&](const pb::Disk::Copy& c) {
-    return state::is_readable(state::usability_of(*sm.inventory(), *v, node_id{c.node()}));
-  });
-  if (source == all.end() || v->phase() != pb::PHASE_STOPPED) return;
+  pb::Answer out;
+  out.mutable_job()->set_ended(true);
+  out.mutable_job()->set_error(static_cast<std::uint32_t>(errc::unavailable));
+  if (!state::is_readable(state::usability_of(*sm.inventory(), *v, source))) return out;
   pb::Command c;
-  c.mutable_image_add()->set_node(source->node());
+  c.mutable_image_add()->set_node(source.value());
   auto& image = *c.mutable_image_add()->mutable_image();
   image.set_name("before-rollback-" + to_string(sm.applied_index()));
   image.mutable_source()->set_vm_id(v->id());
@@ -201,7 +219,8 @@ void world::keep_state() {
   one.set_hash(std::string(32, 'k'));
   one.set_disk_bytes(v->disks(0).bytes());
   one.set_format("raw");
-  apply(std::move(c));
+  out.mutable_job()->set_error(apply(std::move(c)).error());
+  return out;
 }
 
 /// The controllers are new each time, so they know of no earlier proposals.

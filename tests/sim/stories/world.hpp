@@ -130,7 +130,8 @@ class world {
  private:
   void lead(bool is_patient);
   void take_snapshot();
-  void keep_state();
+  void run_workflow();
+  pb::Answer keep_state(node_id source);
   void report_pools(host& h);
   void report_files(host& h);
   void list_disks(host& h);
