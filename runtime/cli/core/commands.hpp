@@ -202,12 +202,14 @@ struct consequence {
   std::string_view only_with = {};  // "--a|--b": without these flags, the command is harmless
   std::string_view not_with = {};   // with one of these flags, it is harmless
   asking asks = asking::always;
+  std::string_view question_end = {};  // follows the command in a terminal's question
   /// Renders the result of the dry run, for the question.
   std::string (*details)(const command_result&) = nullptr;
 
   consequence with(std::string_view flags) { return set(only_with, flags); }
   consequence unless(std::string_view flags) { return set(not_with, flags); }
   consequence asked(asking how) { return set(asks, how); }
+  consequence ending(std::string_view words) { return set(question_end, words); }
   consequence showing(decltype(details) render) { return set(details, render); }
 
  private:

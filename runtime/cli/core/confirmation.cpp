@@ -68,10 +68,12 @@ class confirmation final : public procedure {
 
   [[nodiscard]] task::step ask() const {
     if (has_found_nothing()) return finish_with(command_result{});
-    const auto details = inv_.spec->declares.causes.details;
+    const auto& declared = inv_.spec->declares.causes;
     auto text = consequences_text(inv_, result_of_each(tried_));
-    if (details != nullptr && !tried_.empty() && tried_[0].ok()) text += details(tried_[0]);
-    return {.what = task::step::kind::ask, .question = text + "Run `" + command_text() + "`?"};
+    if (declared.details != nullptr && !tried_.empty() && tried_[0].ok())
+      text += declared.details(tried_[0]);
+    text += "Run `" + command_text() + "`" + std::string{declared.question_end} + "?";
+    return {.what = task::step::kind::ask, .question = std::move(text)};
   }
 
   [[nodiscard]] std::string command_text() const {

@@ -197,7 +197,8 @@ task::step task::on_level(command_result status, task_clock now) {
   if (is_too_low)
     return finish(result_of(make_error(
         errc::unsupported, "some nodes run an earlier release that does not support this command",
-        "update those nodes; `cluster status` shows the versions")));
+        "`cluster status` shows the versions: update those nodes, or remove one that is gone for "
+        "good with `cluster remove NODE --no-drain`")));
   auto first = *std::exchange(held_, std::nullopt);
   for (auto& r : first.send)
     if (build::appends_to_log(r)) r.timeout_ms = std::min(r.timeout_ms, left_ms(now));

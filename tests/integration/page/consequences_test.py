@@ -73,7 +73,7 @@ class Interfaces(PageCase):
         """Returns what a terminal shows, up to a question. The answer is no."""
         env = environment(**self.demo.nodes.client_env, BLIXARD_CONNECT=self.demo.nodes[0].address)
         with pexpect.spawn(BIN, row.line.split(), env=env, timeout=TIMEOUT, encoding="utf-8") as child:
-            has_asked = child.expect([pexpect.EOF, r"Run `.*`\? \[y/N\] "])
+            has_asked = child.expect([pexpect.EOF, r"Run `.*\? \[y/N\] "])
             shown = child.before
             if has_asked:
                 child.sendline("n")

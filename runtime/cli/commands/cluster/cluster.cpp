@@ -472,7 +472,8 @@ const resource& cluster_resource() {
             contract::change(
                 destroys("The node leaves the cluster permanently, and its VMs and replicas move "
                          "away first. With --no-drain, what only this node has is lost.")
-                    .asked(asking::by_name),
+                    .asked(asking::by_name)
+                    .ending(", and remove the node permanently"),
                 "Members|StartedTask")
                 .waits()
                 .with_dry_run()
