@@ -23,10 +23,12 @@ tl::expected<pb::Command, error> extract_command(const pb::Query& q, const std::
   const auto kind =
       out.has_vm_create() || out.has_checked_drain() ? frame_kind::planned : frame_kind::command;
   const auto about = state::subject_of(kind, bytes);
-  // Only nodes add images and restore VMs, after a download. A list may pretend to.
-  const auto verdict = q.has_trials() && (out.has_image_add() || out.backup_return().adopts())
-                           ? errc::ok
-                           : state::check_client_command(kind, bytes, level);
+  // Only nodes retire a node, or add images and restore VMs after a download. A dry run may
+  // pretend.
+  const bool may_pretend =
+      out.has_node_retire() ||
+      (q.has_trials() && (out.has_image_add() || out.backup_return().adopts()));
+  const auto verdict = may_pretend ? errc::ok : state::check_client_command(kind, bytes, level);
   if (verdict == errc::unsupported)
     return tl::unexpected(make_error(
         verdict, "some members run an older version, which does not support this command"));

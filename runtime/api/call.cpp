@@ -95,12 +95,13 @@ class call final : public exchange {
   }
 
   void send(client::request r) {
-    // The cluster cannot try a change of its members, so that has only its declared consequence.
-    if (plan_.parsed.dry_run && r.kind == frame_kind::admin) return end({});
+    // The cluster cannot try these, so they have only their declared consequences.
+    if (plan_.parsed.dry_run && r.kind == frame_kind::admin && !cli::build::can_be_tried(r))
+      return end({});
     // If-Match is for the command's first log entry, which changes the revision itself.
     if (cli::build::appends_to_log(r))
       r = cli::build::with_conditions(std::move(r), std::exchange(command().conditions, {}));
-    const bool is_dry_run = plan_.parsed.dry_run && cli::build::appends_to_log(r);
+    const bool is_dry_run = plan_.parsed.dry_run && cli::build::can_be_tried(r);
     ask(is_dry_run ? cli::build::dry_run_of(r) : r, [this, is_dry_run, which = requests_sent_++](
                                                         const client::reply& answer) {
       // Stop after the dry-run entry: later steps would see a state in which nothing has changed.

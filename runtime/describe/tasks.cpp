@@ -68,12 +68,8 @@ std::string title_of(const text_context& v, const pb::TaskStep& step) {
       return "stop " + vm;
     case pb::TaskStep::SNAPSHOT:
       return "take snapshot " + step.name();
-    case pb::TaskStep::DETACH:
-      return "detach disk " + step.name() + ", which is not in the snapshot";
     case pb::TaskStep::ROLL_BACK:
       return "roll " + vm + " back to " + step.name();
-    case pb::TaskStep::ATTACH:
-      return "attach disk " + step.name() + " again";
     case pb::TaskStep::START:
       return "start " + vm;
     case pb::TaskStep::RESTORE:
@@ -87,7 +83,7 @@ std::string title_of(const text_context& v, const pb::TaskStep& step) {
     case pb::TaskStep::DRAIN:
       return "drain " + v.node(step.node());
     case pb::TaskStep::RETIRE:
-      return "check that nothing depends on " + v.node(step.node());
+      return "retire " + v.node(step.node());
     case pb::TaskStep::LEAVE:
       return "remove " + v.node(step.node()) + " from the members";
     case pb::TaskStep::POWER_OFF:
@@ -163,10 +159,10 @@ void annotate(pb::Task& task, const namer& names) {
     if (step.has_failure()) add_message(v, *step.mutable_failure());
     if (step.has_work()) annotate(*step.mutable_work(), names);
     if (step.state() != pb::Task::RUNNING) continue;
-    const auto detail = step.kind() == pb::TaskStep::POWER_OFF
-                            ? power_off_progress_text(step.progress())
-                        : step.work().waiting().empty() ? std::string{}
-                                                        : step.work().waiting(0);
+    std::string detail = step.work().waiting().empty() ? "" : step.work().waiting(0);
+    if (step.kind() == pb::TaskStep::POWER_OFF) detail = power_off_progress_text(step.progress());
+    if (step.incarnation() != 0 && !step.has_work() && !step.has_result())
+      detail = "waiting for " + v.node(step.node()) + " to begin";
     task.add_waiting(step.what() + (detail.empty() ? "" : ": " + detail));
   }
 }

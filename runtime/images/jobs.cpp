@@ -195,9 +195,13 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const principal& by) {
         errc::quota_exceeded,
         "the VM's node serves " + std::to_string(attached_max) + " attached backups, the maximum",
         "see `task list --kind attach`"));
+  // A task has stopped a VM for these, so they do not wait behind downloads.
+  const bool is_urgent =
+      wanted.workflow() != 0 && (wanted.has_snapshot() || wanted.restore().restore().replace());
+  const auto reserved = is_urgent ? running_max : 0;
   if (wanted.restore().browse()) {
     if (const auto room = make_room_to_browse(by); !room) return error_answer(room.error());
-  } else if (!attaches && static_cast<std::size_t>(busy) >= running_max) {
+  } else if (!attaches && static_cast<std::size_t>(busy) >= running_max + reserved) {
     auto e = make_error(errc::overloaded, "this node is already working on " +
                                               std::to_string(running_max) +
                                               " images, snapshots and restores");

@@ -3,6 +3,7 @@
 #include <google/protobuf/message_lite.h>
 
 #include "messages/limits.hpp"
+#include "messages/proto.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -71,10 +72,21 @@ bool appends_to_log(const request& r) noexcept {
   return r.kind == frame_kind::command || r.kind == frame_kind::planned;
 }
 
+bool can_be_tried(const request& r) {
+  pb::AdminRequest admin;
+  return appends_to_log(r) ||
+         (r.kind == frame_kind::admin && parse(admin, r.body) && admin.has_remove());
+}
+
 // Protobuf merges messages that are concatenated.
 request dry_run_of(const request& command) {
   pb::Query q;
   q.set_trial(std::string(command.body.text()));
+  if (pb::AdminRequest admin; command.kind == frame_kind::admin && parse(admin, command.body)) {
+    pb::Command retirement;  // its dry run says what only that node has
+    retirement.set_node_retire(admin.remove());
+    q.set_trial(retirement.SerializeAsString());
+  }
   return make_request(frame_kind::query, q, {.timeout_ms = command.timeout_ms});
 }
 

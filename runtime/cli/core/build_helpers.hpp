@@ -28,7 +28,9 @@ using checked = tl::expected<void, error>;
 [[nodiscard]] request propose(frame_kind kind, pb::Command& command, const request_context& c);
 
 [[nodiscard]] bool appends_to_log(const request& r) noexcept;
-/// Turns a request that appends to the log into its dry run.
+/// Returns true for those, and for the forced removal of a member.
+[[nodiscard]] bool can_be_tried(const request& r);
+/// Turns such a request into its dry run.
 [[nodiscard]] request dry_run_of(const request& command);
 /// Adds the conditions to a request that appends to the log. A `now_ms` other than 0 replaces its
 /// time.

@@ -40,6 +40,7 @@ class confirmation final : public procedure {
     const auto code = got.failure.code;
     const bool proceeds =
         got.ok() || code == errc::permission_denied ||
+        (is_unchecked_ && code == errc::invalid_argument) ||
         (!names_.empty() && (code == errc::not_found || code == errc::invalid_state));
     return proceeds ? try_next(now) : finish_with(got);
   }
@@ -55,7 +56,8 @@ class confirmation final : public procedure {
     const auto& next = each_[tried_.size()];
     const auto built = next.spec->build(next, {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_});
     if (!built) return finish_with(built.error());
-    return build::appends_to_log(*built) ? send_one(build::dry_run_of(*built)) : ask();
+    is_unchecked_ = !build::appends_to_log(*built);
+    return build::can_be_tried(*built) ? send_one(build::dry_run_of(*built)) : ask();
   }
 
   [[nodiscard]] bool has_found_nothing() const {
@@ -89,6 +91,7 @@ class confirmation final : public procedure {
   const std::vector<invocation> each_;
   const std::string names_;  // empty unless it is a batch
   std::vector<command_result> tried_;
+  bool is_unchecked_ = false;  // a forced removal, which a leader of release 0.10 cannot try
 };
 
 }  // namespace

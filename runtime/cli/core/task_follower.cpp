@@ -162,7 +162,7 @@ std::string task_follower::report_ended_steps() {
     if (on_step)
       on_step(step);
     else if (step.state() == pb::Task::DONE)
-      out += (out.empty() ? "done: " : "\ndone: ") + printable(step.what());
+      out += (out.empty() ? "done: " : ", ") + printable(step.what());
   }
   return out;
 }

@@ -217,6 +217,7 @@ machine machine::scratch_copy() const {
 }
 
 pb::Answer machine::dry_run(const pb::Command& command) && {
+  if (command.has_node_retire()) return losses_of_forced_removal(*t_, command);
   const auto index = t_->applied;
   const auto before = scratch_tables(*t_);
   auto out = try_command(*t_, command);

@@ -24,6 +24,9 @@ namespace blixard::state {
                                                     const machine::tables& after,
                                                     const pb::Who& caller,
                                                     const pb::Answer& answer);
+/// Answers the dry run of `cluster remove --no-drain` with what only that node has, at any feature
+/// level. Defined in rules/cluster/drain_guards.cpp.
+[[nodiscard]] pb::Answer losses_of_forced_removal(const machine::tables& t, const pb::Command& c);
 /// Fills in pb::Rule.warning for the response to `rule create`.
 /// Defined in rules/network/firewall_rules.cpp.
 void show_rule_warning(const machine::tables& t, const permissions& caller, pb::Rule& rule);

@@ -52,6 +52,8 @@ class Tasks(BackedUp):
         cluster.ok("snapshot", "create", "web@good")
         after = self.count(cluster)
         later = self.let_count(cluster)
+        cluster.ok("disk", "create", "newer", "--size", "1M")
+        cluster.ok("disk", "attach", "newer", "web")
         words = ("snapshot", "restore", "web@good", "--restart")
         with subprocess.Popen([BIN, "ctl", "--connect", cluster[0].address, *words], stdin=subprocess.DEVNULL,
                               env=environment(), stderr=subprocess.PIPE, text=True) as client:
@@ -71,6 +73,7 @@ class Tasks(BackedUp):
                           "start web"])
         self.assertIn(self.first_count_of_this_run(cluster), range(before, after + 3))
         self.assertLess(after + 3, later)
+        self.assertEqual(cluster.ok("disk", "show", "newer")["vm"], "web")
         self.assertEqual([one["id"] for one in cluster.ok("task", "list", "--kind", "rollback")["finished"]], [task])
 
     def test_a_failed_replacement_starts_the_vm_again_and_is_a_problem_until_one_succeeds(self):
@@ -78,6 +81,8 @@ class Tasks(BackedUp):
         cluster.ok(*self.policy())
         before = self.let_count(cluster)
         self.back_up(cluster)
+        self.assertIn(("web", "done"), [(one["vm"], one["state"])
+                                        for one in cluster.ok("task", "list", "--kind", "backup")["finished"]])
         after = self.count(cluster)
         later = self.let_count(cluster)
         words = ("backup", "restore", "--vm", "web", "--replace", "--restart")

@@ -142,11 +142,12 @@ def power_off_with_fault(s):
 
 @operation
 def cancelled_removal(s):
-    """A pinned VM keeps the node in the cluster, whichever step the cancellation meets."""
+    """The only replica of a stopped VM keeps the node in the cluster, whichever step the cancellation meets."""
     node = node_of_vm(s)
     lose_memory_on(s, node)
     s.rig.ok("vm", "create", "anchor", "--image", "guest", "--memory", "32M", "--replicas", "1", "--node", str(node),
              "--wait")
+    s.rig.ok("vm", "stop", "anchor", "--force", "--wait")
     task = str(s.rig.ok("cluster", "remove", str(node), "--no-wait")["task"])
     time.sleep(s.random.random())
     s.rig.ok("task", "cancel", task)

@@ -45,11 +45,46 @@ TEST_F(workflow_rules_test, a_rollback_keeps_the_state_and_the_newer_disk_and_lo
           .message(),
       HasSubstr("is locked by a task"));
   must("vm_action { name: 'db' action: VM_STOP force: true }");
-  EXPECT_THAT(step_titles(run_to_end(id)),
-              ElementsAre("stop db", "detach disk logs, which is not in the snapshot",
-                          "take snapshot db@before-rollback-" + std::to_string(id),
-                          "roll db back to db@good", "attach disk logs again", "start db"));
+  const auto logs = f.vm("db").disks(1).id();
+  for (; is_running(id); step()) ASSERT_EQ(f.vm("db").disks_size(), 2);
+  const auto kept = "db@before-rollback-" + std::to_string(id);
+  EXPECT_THAT(step_titles(task(id)), ElementsAre("stop db", "take snapshot " + kept,
+                                                 "roll db back to db@good", "start db"));
   EXPECT_EQ(task(id).state(), pb::Task::DONE);
+  EXPECT_EQ(f.vm("db").disks(1).id(), logs);
+  EXPECT_TRUE(std::get<image_table>(f.sm.contents().all).find(kept)->source().kept().is_used());
+}
+
+TEST_F(workflow_rules_test, a_locked_vm_does_not_expire) {
+  must("vm_set { name: 'db' spec { ttl_seconds: 60 } fields: " +
+       std::to_string(pb::VmSpec::kTtlSecondsFieldNumber) + " }");
+  const auto expire = "vm_expire { vm: " + std::to_string(f.vm("db").id()) +
+                      " since_index: " + std::to_string(f.vm("db").lifetime().since_index()) + " }";
+  const auto id = start(rollback_request).index();
+  EXPECT_THAT(run_text(expire).message(), HasSubstr("locked"));
+  EXPECT_EQ(run_to_end(id).state(), pb::Task::DONE);
+  must(expire);
+}
+
+TEST_F(workflow_rules_test, a_job_that_its_node_cannot_take_is_named_and_can_be_cancelled) {
+  are_nodes_busy = true;
+  const auto id = start(rollback_request).index();
+  for (int i = 0; i < 20; ++i) step();
+  EXPECT_THAT(task(id).waiting(), ElementsAre(HasSubstr("waiting for node 1 to begin")));
+  must("task_cancel: " + std::to_string(id));
+  EXPECT_EQ(run_to_end(id).state(), pb::Task::CANCELLED);
+  EXPECT_EQ(f.vm("db").desired(), pb::DESIRED_RUNNING);
+}
+
+TEST_F(workflow_rules_test, only_the_same_user_and_target_repeat_a_site_restore) {
+  const auto id = start(site_of(1)).tasks().items(0).id();
+  EXPECT_EQ(start(site_of(1)).tasks().items(0).id(), id);
+  EXPECT_NE(
+      run_text("workflow_start { " + site_of(1) + " } who { name: 'root' }").tasks().items(0).id(),
+      id);
+  auto other = from_text<pb::Command>("workflow_start { " + site_of(1) + " } who { name: 'ann' }");
+  other.mutable_workflow_start()->mutable_from()->set_url("/other");
+  EXPECT_NE(f.run(other).tasks().items(0).id(), id);
 }
 
 TEST_F(workflow_rules_test, what_can_be_foreseen_is_refused_before_the_vm_stops) {
@@ -142,10 +177,20 @@ TEST_F(workflow_rules_test, a_tenant_sees_and_cancels_only_its_own_tasks) {
   EXPECT_TRUE(f.sm.refusal_of(query("task_show: " + std::to_string(id))));
 }
 
-TEST_F(workflow_rules_test, a_power_off_and_other_workflows_exclude_each_other) {
+TEST_F(workflow_rules_test, a_power_off_cancels_a_rollback_whose_vm_starts_at_the_power_on) {
   const auto id = start(rollback_request).index();
-  EXPECT_THAT(start("power_off {}").message(), HasSubstr("is running, and may start VMs"));
-  run_to_end(id);
+  step();
+  ASSERT_EQ(f.vm("db").desired(), pb::DESIRED_STOPPED);
+  const auto power_off = start("power_off {}").index();
+  must("workflow_advance { id: " + std::to_string(power_off) + " }");
+  EXPECT_EQ(run_to_end(id).state(), pb::Task::CANCELLED);
+  EXPECT_EQ(run_to_end(power_off).state(), pb::Task::DONE);
+  EXPECT_EQ(f.vm("db").phase(), pb::PHASE_STOPPED);
+  must("power_off { cancel: true }");
+  EXPECT_EQ(f.vm("db").desired(), pb::DESIRED_RUNNING);
+}
+
+TEST_F(workflow_rules_test, no_workflow_begins_during_a_power_off) {
   const auto power_off = start("power_off {}").index();
   EXPECT_THAT(start(site_of(1)).message(), HasSubstr("for a power-off"));
   step();
@@ -216,11 +261,28 @@ TEST_F(workflow_rules_test, a_pinned_vm_prevents_a_drain_and_a_removal) {
   create_running("pinned", 1, "placement { node: 1 }");
   EXPECT_THAT(drain(1).message(), HasSubstr("cannot leave: pinned (it is pinned to node 1)"));
   EXPECT_FALSE(f.node(1).draining());
-  const auto removal = run_to_end(start("removal: 1").index());
-  EXPECT_THAT(problem_of(removal.id()),
+  EXPECT_THAT(start("removal: 1").message(), HasSubstr("cannot leave: pinned"));
+  EXPECT_FALSE(f.node(1).draining());
+  EXPECT_EQ(drain(1, "leave: true").message(), "");
+}
+
+TEST_F(workflow_rules_test, a_vm_that_cannot_leave_after_all_makes_a_removal_fail) {
+  const auto id = start("removal: 1").index();
+  create_running("pinned", 1, "placement { node: 1 }");
+  EXPECT_THAT(problem_of(run_to_end(id).id()),
               HasSubstr("node 1 still runs pinned; done: drain node 1; not done: remove node 1"));
   EXPECT_FALSE(f.node(1).removed());
-  EXPECT_EQ(drain(1, "leave: true").message(), "");
+}
+
+TEST_F(workflow_rules_test, a_cancelled_removal_ends_only_a_drain_that_it_has_begun) {
+  for (const bool was_drained : {false, true}) {
+    if (was_drained) must("node_drain { node: 1 drain: true }");
+    const auto id = start("removal: 1").index();
+    step();
+    ASSERT_TRUE(f.node(1).draining());
+    must("task_cancel: " + std::to_string(id));
+    EXPECT_EQ(f.node(1).draining(), was_drained);
+  }
 }
 
 TEST_F(workflow_rules_test, a_dead_node_with_a_last_replica_is_not_removed) {
@@ -229,6 +291,13 @@ TEST_F(workflow_rules_test, a_dead_node_with_a_last_replica_is_not_removed) {
   const auto refused = start("removal: 3");
   EXPECT_EQ(refused.message(), "node 3 has the last usable replica of single");
   EXPECT_THAT(refused.hint(), HasSubstr("--no-drain"));
+  const auto try_as = [this](const std::string& name) {
+    return f.sm.scratch_copy().dry_run(
+        from_text<pb::Command>("node_retire: 3 who { name: '" + name + "' }"));
+  };
+  EXPECT_THAT(try_as("ann").consequences().destroys(),
+              ElementsAre("Without a drain, node 3 has the last usable replica of single."));
+  EXPECT_EQ(code_of(try_as("bob")), errc::permission_denied);
 }
 
 TEST_F(workflow_rules_test, a_removal_does_not_wait_for_replicas_that_have_no_other_place) {

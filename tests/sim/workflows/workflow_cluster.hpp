@@ -40,6 +40,7 @@ struct workflow_cluster : modelled_hosts {
   std::map<std::string, int> results;           // how often a job's result was stored, by subject
   std::map<std::string, errc> failing_backups;  // by VM
   bool loses_messages = false;
+  bool are_nodes_busy = false;  // they start no job
 
   void SetUp() override {
     add_hosts(4);
@@ -169,6 +170,8 @@ struct workflow_cluster : modelled_hosts {
       refuse(out, errc::unavailable, "the node is down");
     else if (j.refusal())
       refuse(out, j.refusal()->code, j.refusal()->message);
+    else if (are_nodes_busy)
+      refuse(out, errc::overloaded, "the node has too many jobs");
     else if (!jobs.contains(id) && q.has_job_show())
       refuse(out, errc::not_found, "there is no such job");
     else

@@ -19,7 +19,7 @@ const STEP_STYLES = {
 /** Says for which parameters a command starts a task with steps, which is then followed instead of waited for. */
 const STARTS_TASK = {
   'snapshot restore': () => true,
-  'backup restore': values => values.restart || values.all || values.label,
+  'backup restore': values => values.restart || values.all || values.label || values.tenant && !values.vm,
   'node drain': () => true,
   'cluster rebalance': values => values.apply,
   'cluster remove': values => !values.no_drain,
@@ -30,13 +30,14 @@ export const startsTask = (name, values) => !values.dry_run && STARTS_TASK[name]
 
 /** Calls `onChange` with the task until it has ended. Throws unless it has succeeded. It outlasts an outage. */
 export async function follow(id, onChange) {
-  for (;;) {
+  for (let hasSteps = false; ;) {
     const { task = null, failure = null } = await read('task show', { id })
       .then(shown => ({ task: shown, failure: null }), caught => ({ task: null, failure: caught }));
     // A leader of release 0.10 forgets a task when it ends.
-    if (failure?.code === 'not_found') return;
+    if (failure?.code === 'not_found' && !hasSteps) return;
     if (failure && (failure.code === 'unauthenticated' || !hasTransientError({ failure }))) throw failure;
     if (task) onChange(task);
+    hasSteps ||= task?.total_steps > 0;
     if (task?.state === 'done') return;
     if (['failed', 'cancelled'].includes(task?.state)) {
       throw new Failure({ op: 'fail', error: task.error ?? { code: 'cancelled', message: 'The task was cancelled' } });

@@ -470,8 +470,8 @@ const resource& cluster_resource() {
            {"cluster", "remove", node_arg, remove_flags,
             "drain a node and remove it from the cluster permanently", "cluster remove 3",
             contract::change(
-                destroys("The node leaves the cluster permanently, and its VMs and replicas move "
-                         "away first. With --no-drain, what only this node has is lost.")
+                destroys("The node leaves the cluster permanently. It is drained first, unless "
+                         "--no-drain is given: then what only this node has is lost.")
                     .asked(asking::by_name)
                     .ending(", and remove the node permanently"),
                 "Members|StartedTask")

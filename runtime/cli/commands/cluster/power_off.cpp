@@ -80,7 +80,8 @@ command_spec cluster_power_off_command() {
       power_off_flags,
       "stop all VMs in reverse start order, until the hosts have been off",
       "cluster power-off --yes",
-      contract::log_entry(stops("All VMs stop, and start again only after the hosts have been off.")
+      contract::log_entry(stops("All VMs stop, and start again only after the hosts have been off. "
+                                "Running rollbacks, site restores and similar tasks are cancelled.")
                               .unless("--cancel")
                               .asked(asking::by_name),
                           "PowerOff|StartedTask")

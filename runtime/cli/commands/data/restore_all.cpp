@@ -56,6 +56,9 @@ std::string site_selection_text(const invocation& i) {
   for (const auto& label : i.values("--label")) out += " with " + label;
   if (const auto id = i.value("--cluster")) out += " from cluster " + *id;
   if (const auto time = i.value("--before")) out += " before " + *time;
+  for (const auto& pool : i.values("--pool")) out += " into pool " + pool;
+  for (const std::string flag : {"--stopped", "--start", "--replace"})
+    if (i.has(flag)) out += " with " + flag;
   return out.empty() ? out : "the VMs" + out;
 }
 

@@ -15,6 +15,8 @@
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/forecast.hpp"
 #include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/tables/dry_run.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -120,6 +122,22 @@ std::optional<error> obstacle_to_removal(const machine::tables& t, node_id node)
                     "`cluster plan --drain " + to_string(node) +
                         "` shows what cannot leave; --no-drain removes the node anyway, and gives "
                         "up what only it has");
+}
+
+pb::Answer losses_of_forced_removal(const machine::tables& t, const pb::Command& c) {
+  pb::Answer out;
+  permission_check j{c.who(), t.permissions_of(c.who())};
+  needs::admin_of_all(t, c, j);
+  if (const auto& why = j.refusal()) {
+    refuse(out, why->code, why->message, why->hint);
+    return out;
+  }
+  out.mutable_done();
+  auto& found = *out.mutable_consequences();
+  if (const node_id id{c.node_retire()}; t.vms_and_nodes.node(id))
+    if (const auto why = obstacle_to_removal(t, id))
+      found.add_destroys("Without a drain, " + why->message + ".");
+  return out;
 }
 
 bool is_moving_last_deleted_replica(const machine::tables& t, node_id node) {

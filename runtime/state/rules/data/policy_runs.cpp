@@ -32,6 +32,7 @@
 #include "runtime/state/rules/data/restores.hpp"
 #include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/standby/standby.hpp"
+#include "runtime/state/rules/workflows/workflows.hpp"
 
 namespace blixard::state {
 namespace {
@@ -158,6 +159,9 @@ class run_ending : command_context {
   /// `failure` is empty if the node reports success. `was_lost` means that the node went down or
   /// restarted without a report, or that the VM has migrated to another node.
   void end(const pb::RunEnd& report, reason failure, bool was_lost) {
+    if (const auto* task = std::get<task_table>(tables.all).find(task_key(run_.id())))
+      record_outcome(*this, *task, failure.code() == reason::NOTHING,
+                     was_cancelled_ ? reason{} : failure);
     remove_run(*this, run_);
     if (was_cancelled_ && failure.code() != reason::NOTHING)
       failure = make_reason(reason::RUN_CANCELLED);

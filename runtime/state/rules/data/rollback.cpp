@@ -383,6 +383,15 @@ void disk_rollback::restore(const pb::SnapshotRestore& request, pb::Answer& answ
 
 }  // namespace
 
+void keep_snapshots_current(const command_context& w, const pb::Vm& before) {
+  for (const auto& image : snapshots_of(w, before.id())) {
+    if (!is_of_present_state(image->source(), before)) continue;
+    pb::Image next = *image;
+    next.mutable_source()->set_generation(w.vms_and_nodes.vm(vm_id{before.id()})->generation());
+    snapshots_in(w).put(std::move(next));
+  }
+}
+
 const pb::Image* image_to_restore(const command_context& w, const pb::SnapshotRestore& request) {
   const std::string tenant{tenant_or_default(request.tenant())};
   const auto* image = find_readable_image(w, request.image(), tenant);

@@ -33,6 +33,9 @@ namespace blixard::state {
                                                 const pb::SnapshotRestore& request);
 void restore_snapshot(const command_context& w, const pb::SnapshotRestore& request,
                       pb::Answer& answer);
+/// Lets the snapshots that had the state of `before` count as those of the VM as it is now. Only
+/// the detachment of a disk may have happened since.
+void keep_snapshots_current(const command_context& w, const pb::Vm& before);
 /// Returns false and sets the error in `answer` if the VM cannot get the image's content.
 [[nodiscard]] bool check_can_restore(const command_context& w, const pb::Vm& vm,
                                      const pb::Image& image, pb::Answer& answer);

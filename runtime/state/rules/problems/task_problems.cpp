@@ -17,8 +17,8 @@ void problem_search::check_failed_tasks() {
     const auto& hint = task.failure().hint();
     add(alert_kinds::task_failed, "task/" + id, {task.tenant(), task.vm(), task.node()},
         {describe::failure_report(task),
-         (hint.empty() ? "" : hint + "; ") + "run the command again, or dismiss this with `task " +
-             "cancel " + id + "`; `task show " + id + "` lists the steps"});
+         (hint.empty() ? "" : hint + "; ") + "`task show " + id + "` lists the steps; this " +
+             "problem ends when the same command succeeds, or with `task cancel " + id + "`"});
   });
 }
 

@@ -59,14 +59,6 @@ bool repeats(const pb::Task& task, const pb::Task& earlier) {
          task.node() == earlier.node();
 }
 
-void record_outcome(const command_context& w, pb::Task task, bool is_done,
-                    const reason& failure = {}) {
-  const bool has_failed = !is_done && failure.code() != reason::NOTHING;
-  task.set_state(is_done ? pb::Task::DONE : has_failed ? pb::Task::FAILED : pb::Task::CANCELLED);
-  if (has_failed) *task.mutable_failure()->mutable_why() = failure;
-  record_finished_task(w, std::move(task));
-}
-
 bool is_saving_or_loading(const pb::Vm& vm) {
   return vm.has_suspension() && vm.suspension().step() != pb::Suspension::SAVED;
 }
@@ -125,6 +117,13 @@ void record_finished_task(const command_context& w, pb::Task task) {
   *row.mutable_task() = std::move(task);
   all.put(std::move(row));
   if (has_steps) limit_finished_steps(w.tables);
+}
+
+void record_outcome(const command_context& w, pb::Task task, bool is_done, const reason& failure) {
+  const bool has_failed = !is_done && failure.code() != reason::NOTHING;
+  task.set_state(is_done ? pb::Task::DONE : has_failed ? pb::Task::FAILED : pb::Task::CANCELLED);
+  if (has_failed) *task.mutable_failure()->mutable_why() = failure;
+  record_finished_task(w, std::move(task));
 }
 
 void record_finished_vm_tasks(const command_context& w) {

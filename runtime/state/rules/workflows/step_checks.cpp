@@ -50,6 +50,8 @@ class workflow_step_check {
     const bool is_refusal = !std::ranges::contains(passing, code);
     if (runs_job(step_) && has_lost_its_node()) return std::nullopt;
     if (code == errc::not_found && step_.has_result()) return done();
+    if (code == errc::overloaded && runs_job(step_) && workflow_.task().cancelled() && !has_job())
+      return failed(make_error(errc::cancelled, "cancelled"));
     if (is_refusal) return failed(make_error(code, answer.message(), answer.hint()));
     const auto& job = answer.job();
     if (!job.ended()) return std::nullopt;
@@ -130,10 +132,19 @@ class workflow_step_check {
     const auto node =
         std::ranges::find_if(nodes, [this](auto id) { return all_.is_present(node_id{id}); });
     if (node == nodes.end())
-      return failed(make_error(errc::unavailable, "no node that has the data is up",
-                               "see `node list`, and run the command again"));
+      return failed(
+          make_error(errc::unavailable, "no node that has the data is up", "see `node list`"));
     auto out = entry(pb::WorkflowAdvance::BEGIN);
     out.set_node(*node);
+    return out;
+  }
+
+  [[nodiscard]] bool has_job() const {
+    bool out = step_.has_result();
+    std::get<task_table>(t_.all).items().for_each([&](const task_table::item& i) {
+      out = out ||
+            (i.message->part_of() == workflow_.task().id() && i.message->step() == step_.number());
+    });
     return out;
   }
 

@@ -11,6 +11,7 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/restores.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/describe/drains.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
@@ -97,9 +98,49 @@ std::uint64_t fingerprint_of(const start_request& request) {
     (*same.mutable_replace() = request.replace()).mutable_restore()->clear_nodes();
   if (request.has_site()) same.mutable_site()->set_selection(request.site().selection());
   if (request.has_removal()) same.set_removal(request.removal());
+  same.mutable_from()->set_url(request.from().url());
   return hash_of(object_kind::named, static_cast<std::uint64_t>(request.kind_case()),
                  same.SerializeAsString())
       .low;
+}
+
+/// Returns the commands that detach the disks which the snapshot lacks, roll back, and attach those
+/// disks again.
+std::vector<pb::Command> around_newer_disks(const command_context& w, const pb::Command& rollback) {
+  const auto& request = rollback.snapshot_restore();
+  const auto vm = w.vms_and_nodes.vm(tenant_or_default(request.tenant()), request.vm());
+  const auto* image = image_to_restore(w, request);
+  std::vector out{rollback};
+  if (!vm || image == nullptr || image->source().vm_id() != vm->id()) return out;
+  for (const auto& disk : vm->disks()) {
+    if (disk.name().empty() || is_firmware(disk) ||
+        std::ranges::contains(image->files(), disk.name(), &pb::ImageFile::disk))
+      continue;
+    auto& detach = *out.insert(out.begin(), rollback)->mutable_disk_detach();
+    detach.set_tenant(request.tenant());
+    detach.set_name(disk.name());
+    auto& attach = *out.emplace_back(rollback).mutable_disk_attach();
+    attach.set_tenant(request.tenant());
+    attach.set_name(disk.name());
+    attach.set_vm(request.vm());
+  }
+  return out;
+}
+
+/// Stops at the first refusal. Otherwise the answer is that of the rollback.
+void dispatch_rollback(machine::tables& t, std::span<const pb::Command> commands,
+                       applied_result& out) {
+  const auto& request = commands[commands.size() / 2].snapshot_restore();
+  pb::Answer of_rollback;
+  for (const auto& c : commands) {
+    const auto before = t.vms_and_nodes.vm(tenant_or_default(request.tenant()), request.vm());
+    out.answer->Clear();
+    t.dispatch(c, out);
+    if (out.answer->error() != 0) return;
+    if (c.has_disk_detach()) keep_snapshots_current(command_context{t}, *before);
+    if (c.has_snapshot_restore()) of_rollback = *out.answer;
+  }
+  *out.answer = std::move(of_rollback);
 }
 
 class workflow_plan : command_context {
@@ -132,6 +173,7 @@ class workflow_plan : command_context {
       *secrets.mutable_target() = request_.from();
       std::get<workflow_secrets_table>(tables.all).put(std::move(secrets));
     }
+    if (request_.has_power_off()) cancel_all_workflows(*this);  // they could start VMs afterwards
     *answer_.mutable_tasks()->add_items() = task();
     store_workflow(*this, std::move(row_), std::move(steps_));
   }
@@ -150,28 +192,24 @@ class workflow_plan : command_context {
   /// Returns false if the answer is complete: a refusal, or the task that does the same.
   bool check_other_workflows() {
     const pb::Task* same = nullptr;
-    const pb::Task* rival = nullptr;
+    bool is_powering_off = false;
     std::size_t of_tenant = 0;
     const auto& all = std::get<workflow_table>(tables.all).items();
     all.for_each([&](const workflow_table::item& i) {
       const auto& other = i.message->task();
       if (other.tenant() == task().tenant()) ++of_tenant;
+      // The same flags select other VMs for a user with other roles.
       if (i.message->request() == row_.request() && sees(tables.caller_permissions, other) &&
-          !other.cancelled())
+          !other.cancelled() && (!request_.has_site() || other.by() == task().by()))
         same = &other;
-      // Each of them could start a VM after the power-off has called it safe.
-      if (other.kind() == pb::Task::POWER_OFF || task().kind() == pb::Task::POWER_OFF)
-        rival = &other;
+      is_powering_off = is_powering_off || other.kind() == pb::Task::POWER_OFF;
     });
     if (same != nullptr) {
       *answer_.mutable_tasks()->add_items() = *same;
       return false;
     }
-    if (rival != nullptr && task().kind() == pb::Task::POWER_OFF)
-      return reject(errc::invalid_state,
-                    "task " + std::to_string(rival->id()) + " is running, and may start VMs",
-                    "wait for it, or run `task cancel " + std::to_string(rival->id()) + "`");
-    if (rival != nullptr)
+    if (request_.has_power_off()) return true;
+    if (is_powering_off)
       return reject(errc::invalid_state, "the cluster is stopping its VMs for a power-off");
     if (all.size() < workflow_limits::running && of_tenant < workflow_limits::running_per_tenant)
       return true;
@@ -275,48 +313,22 @@ class workflow_plan : command_context {
            reject(errc::already_exists, "--save-as: the VM already has a snapshot with this name");
   }
 
-  /// Returns the attached disks that the VM did not have when the snapshot was taken.
-  [[nodiscard]] std::vector<std::string> newer_disks(const pb::Vm& vm,
-                                                     const pb::SnapshotRestore& request) const {
-    std::vector<std::string> out;
-    if (const auto* image = image_to_restore(*this, request);
-        image != nullptr && image->source().vm_id() == vm.id())
-      for (const auto& disk : vm.disks())
-        if (!disk.name().empty() && !is_firmware(disk) &&
-            std::ranges::count(image->files(), disk.name(), &pb::ImageFile::disk) == 0)
-          out.push_back(disk.name());
-    return out;
-  }
-
   bool plan_rollback(const start_request::Rollback& wanted) {
-    const auto vm = take_vm(wanted.restart());
     const bool saves = !wanted.save_as().empty();
-    if (!vm || (saves && !add_saved_snapshot(wanted.save_as()))) return false;
-    const auto disks =
-        wanted.restart() ? newer_disks(*vm, wanted.restore()) : std::vector<std::string>{};
-    auto detachment = static_cast<std::uint32_t>(steps_.size());
-    std::vector<pb::Command> rest(1);
-    for (const auto& disk : disks) {
-      pb::Command c;
-      c.mutable_disk_detach()->set_tenant(task().tenant());
-      c.mutable_disk_detach()->set_name(disk);
-      add(pb::TaskStep::DETACH, c, disk);
-      auto& attach = *rest.emplace_back().mutable_disk_attach();
-      attach.set_tenant(task().tenant());
-      attach.set_name(disk);
-      attach.set_vm(task().vm());
-    }
-    auto& restore = *rest.front().mutable_snapshot_restore() = wanted.restore();
+    if (!take_vm(wanted.restart()) || (saves && !add_saved_snapshot(wanted.save_as())))
+      return false;
+    pb::Command c;
+    auto& restore = *c.mutable_snapshot_restore() = wanted.restore();
+    const auto try_it = [&] {
+      return try_steps(wanted.restart() ? around_newer_disks(*this, c) : std::vector{c});
+    };
     restore.clear_disk_ids();
     restore.set_discard(true);
-    if (!accept(try_steps(rest))) return false;
-    // After a detachment, the saved snapshot would not be recognised as the present state.
-    restore.set_discard(wanted.restore().discard() || (saves && !disks.empty()));
-    if (!saves && try_steps(rest).error() != 0)
+    if (!accept(try_it())) return false;
+    restore.set_discard(wanted.restore().discard());
+    if (!saves && try_it().error() != 0)
       add_snapshot("before-rollback-" + to_string(applied), true);
-    add(pb::TaskStep::ROLL_BACK, rest.front(), restore.image());
-    for (const auto& c : std::span{rest}.subspan(1))
-      add(pb::TaskStep::ATTACH, c, c.disk_attach().name()).set_undoes(detachment++);
+    add(pb::TaskStep::ROLL_BACK, c, restore.image());
     give_vm_back();
     return true;
   }
@@ -368,6 +380,23 @@ class workflow_plan : command_context {
     return true;
   }
 
+  /// Whether what else stays prevents the removal is decided after the drain.
+  bool check_guests_can_leave(std::uint64_t node) {
+    pb::Query q;
+    *q.mutable_who() = tables.who;
+    q.mutable_cluster_plan()->add_drain(node);
+    pb::Answer planned;
+    tables.answer(q, planned);
+    pb::Forecast guests;
+    for (const auto& fate : planned.forecast().vms())
+      if (const auto vm = vms_and_nodes.vm(fate.tenant(), fate.name());
+          fate.what() == pb::Fate::STAYS && vm && vm->phase() != pb::PHASE_STOPPED)
+        *guests.add_vms() = fate;
+    return guests.vms().empty() ||
+           reject(errc::invalid_state, describe::staying_text(guests),
+                  "`vm explain NAME` shows details; migrate, stop or delete these VMs first");
+  }
+
   bool plan_removal(std::uint64_t id) {
     const auto& in = vms_and_nodes.inventory();
     const auto* node = in.find(node_id{id});
@@ -380,9 +409,11 @@ class workflow_plan : command_context {
     });
     pb::Command c;
     if (is_healthy(*node->info) && has_other_node) {
+      if (!check_guests_can_leave(id)) return false;
       c.mutable_node_drain()->set_node(id);
       c.mutable_node_drain()->set_drain(true);
-      add(pb::TaskStep::DRAIN, c);
+      // A cancellation must not end a drain that the user began.
+      add(pb::TaskStep::DRAIN, c).set_has_result(node->info->draining());
     } else if (const auto why = obstacle_to_removal(tables, node->id)) {
       return reject(why->code, why->message, why->hint);
     }
@@ -427,6 +458,19 @@ void authorize_workflow_start(const machine::tables& t, const pb::Command& c, pe
     j.require(pb::ROLE_OPERATOR, everywhere,
               request.has_rebalance() ? "`cluster rebalance --apply`"
                                       : "a restore of more than one tenant");
+}
+
+void roll_back_around_newer_disks(machine::tables& t, applied_result& out) {
+  const auto commands = around_newer_disks(command_context{t}, t.scratch);
+  if (commands.size() > 1) {
+    applied_result tried;
+    tried.answer = std::make_unique<pb::Answer>();
+    dispatch_rollback(*scratch_tables(t), commands, tried);
+    if (tried.answer->error() != 0)
+      return refuse(*out.answer, static_cast<errc>(tried.answer->error()), tried.answer->message(),
+                    tried.answer->hint());
+  }
+  dispatch_rollback(t, commands, out);
 }
 
 void start_workflow(const command_context& w, const pb::WorkflowStart& request,

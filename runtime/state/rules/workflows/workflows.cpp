@@ -30,8 +30,8 @@ void set_vm_lock(fleet& all, std::uint64_t vm, std::uint64_t workflow) {
 /// Returns true if the step is complete once its command has been applied.
 bool ends_at_once(const pb::TaskStep& step) {
   const auto kind = step.kind();
-  return kind == step_kind::DETACH || kind == step_kind::ROLL_BACK || kind == step_kind::ATTACH ||
-         kind == step_kind::START || kind == step_kind::SETTING || kind == step_kind::RETIRE;
+  return kind == step_kind::ROLL_BACK || kind == step_kind::START || kind == step_kind::SETTING ||
+         kind == step_kind::RETIRE;
 }
 
 pb::TaskFailure bounded_failure(const pb::TaskFailure& reported) {
@@ -68,7 +68,7 @@ class workflow_change : command_context {
       auto& fetched = *step.mutable_fetched() = report.fetched();
       fetched.set_note(bounded(fetched.note(), workflow_limits::text_bytes));
     }
-    if (report.has_failure() && !step.has_result())
+    if (report.has_failure() && !(runs_job(step) && step.has_result()))
       fail(std::move(step), bounded_failure(report.failure()));
     else
       close(std::move(step), pb::Task::DONE);
@@ -84,7 +84,7 @@ class workflow_change : command_context {
       if (const auto& step = *find_step(tables, id(), number); !runs_job(step))
         close(step, pb::Task::CANCELLED);
     if (const auto* first = find_step(tables, id(), 0);
-        first->kind() == step_kind::DRAIN && first->attempts() != 0) {
+        first->kind() == step_kind::DRAIN && first->attempts() != 0 && !first->has_result()) {
       pb::NodeDrain undo;
       undo.set_node(first->node());
       pb::Answer ignored;
@@ -100,7 +100,7 @@ class workflow_change : command_context {
     *failure.mutable_why() = why;
     while (!row_.running().empty())
       close(*find_step(tables, id(), row_.running(0)), pb::Task::CANCELLED);
-    skip_the_rest();
+    while (has_next()) close(next(), pb::Task::SKIPPED);
     finish();
   }
 
@@ -133,14 +133,7 @@ class workflow_change : command_context {
     if (!step.is_optional() && !row_.task().has_failure())
       *row_.mutable_task()->mutable_failure() = std::move(why);
     if (!step.is_optional() && !(is_site && runs_job(step))) row_.set_is_aborted(true);
-    // A VM must not start without a disk that could not be attached again.
-    const bool ends_undoing = step.has_undoes();
     close(std::move(step), pb::Task::FAILED);
-    if (ends_undoing) skip_the_rest();
-  }
-
-  void skip_the_rest() {
-    while (has_next()) close(next(), pb::Task::SKIPPED);
   }
 
   [[nodiscard]] bool should_run(const pb::TaskStep& step) const {
@@ -234,12 +227,21 @@ void apply_step(machine::tables& t, const pb::Workflow& workflow, pb::TaskStep s
   if (step.kind() == step_kind::POWER_OFF && step.attempts() != 0) c.mutable_power_off_next();
   c.set_time_ms(t.scratch.time_ms());
   *c.mutable_who() = workflow.who();
+  if (step.kind() == step_kind::START && is_power_off_planned(t.vms_and_nodes.inventory())) {
+    pb::Vm next = *t.vms_and_nodes.vm(vm_id{workflow.locked_vm()});
+    next.set_after_power_on(pb::DESIRED_RUNNING);
+    t.vms_and_nodes.put_vm(std::move(next));
+    return workflow_change{command_context{t}, workflow}.begin(std::move(step));
+  }
   if (step.has_undoes() && !is_permitted(t, c)) *c.mutable_who() = t.scratch.who();
   t.scratch = std::move(c);
   t.workflow = workflow.task().id();
-  t.dispatch(t.scratch, out);
-  t.workflow = 0;
   const command_context w{t};
+  if (step.kind() == step_kind::ROLL_BACK)
+    roll_back_around_newer_disks(t, out);
+  else
+    t.dispatch(t.scratch, out);
+  t.workflow = 0;
   auto& answer = *out.answer;
   if (step.kind() == step_kind::START && static_cast<errc>(answer.error()) == errc::unplaceable) {
     start_when_possible(w, *t.vms_and_nodes.vm(step.tenant(), step.vm()));
@@ -351,6 +353,14 @@ void cancel_workflow(const command_context& w, const pb::Workflow& workflow, pb:
   if (!workflow.task().cancelled()) workflow_change{w, workflow}.cancel();
 }
 
+void cancel_all_workflows(const command_context& w) {
+  const auto all = std::get<workflow_table>(w.tables.all).items();
+  all.for_each([&](const workflow_table::item& i) {
+    pb::Answer ignored;
+    if (!i.message->task().cancelled()) cancel_workflow(w, *i.message, ignored);
+  });
+}
+
 void end_all_workflows(const command_context& w, const describe::reason& why) {
   std::get<workflow_table>(w.tables.all).frozen().items.for_each([&](const auto& i) {
     workflow_change{w, *i.message}.abandon(why);
@@ -362,7 +372,7 @@ const rule_set& workflow_rules() {
   static const rule_set all{
       .commands = {
           {c::kWorkflowStartFieldNumber, workflows_level, proposer::client, size_check::asked,
-           replica_effect::none, data_flow::none, authorize_workflow_start,
+           replica_effect::none, data_flow::within_tenant, authorize_workflow_start,
            run<&c::workflow_start, start_workflow>},
           {c::kWorkflowAdvanceFieldNumber, workflows_level, proposer::node, size_check::not_needed,
            replica_effect::none, data_flow::none, needs::nodes_only,

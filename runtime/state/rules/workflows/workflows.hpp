@@ -61,12 +61,16 @@ void join_workflow(const command_context& w, const pb::Task& wanted, pb::Task& j
 /// Records that the result of a workflow's job is stored.
 void record_job_result(const command_context& w, const pb::Task& job);
 void cancel_workflow(const command_context& w, const pb::Workflow& workflow, pb::Answer& answer);
+void cancel_all_workflows(const command_context& w);
 /// Lets all workflows fail at once, without undoing anything.
 void end_all_workflows(const command_context& w, const describe::reason& why);
 
 // ---------------------------------------------------------------- workflow_plans.cpp
 
 void authorize_workflow_start(const machine::tables& t, const pb::Command& c, permission_check& j);
+/// Dispatches the rollback in `t.scratch`. Disks that are newer than the snapshot are detached only
+/// within this entry, so nobody can delete them, or back the VM up without them.
+void roll_back_around_newer_disks(machine::tables& t, applied_result& out);
 void start_workflow(const command_context& w, const pb::WorkflowStart& request, pb::Answer& answer);
 /// Stores a new workflow and its steps, and locks its VM. Defined in workflows.cpp.
 void store_workflow(const command_context& w, pb::Workflow workflow,
@@ -76,6 +80,9 @@ void store_workflow(const command_context& w, pb::Workflow workflow,
 
 /// Adds a task that has just ended, with its `state` and `failure`, to the recent ones.
 void record_finished_task(const command_context& w, pb::Task task);
+/// The same for a task that is done, has failed, or else was cancelled.
+void record_outcome(const command_context& w, pb::Task task, bool is_done,
+                    const describe::reason& failure = {});
 /// Does that for the migrations, verifications, suspensions and resynchronisations that the current
 /// entry has ended.
 void record_finished_vm_tasks(const command_context& w);

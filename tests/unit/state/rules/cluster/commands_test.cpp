@@ -32,7 +32,7 @@ const std::vector<int> of_level_3{116, 117, 118, 119, 174, 175, 176, 177, 178, 1
                                   183, 184, 185, 205, 206, 207, 208, 215, 216, 217, 218};
 const std::vector<int> of_level_4{241, 242, 243, 244, 245, 246, 247, 248, 249};
 const std::vector<int> of_level_5{250, 251, 260, 261};
-const std::vector<int> of_level_6{280, 281, 282};
+const std::vector<int> of_level_6{280, 281, 282, 290, 291, 292, 293};
 
 TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
@@ -73,7 +73,8 @@ constexpr std::array storing{
     R"(service_set { name: "old" selector { key: "b" } })",
     R"(disk_recover { id: "0123456789abcdef" name: "found" })",
     R"(disk_undo { name: "saved" new_name: "undone" })",
-    R"(rule_create { name: "new" })"};
+    R"(rule_create { name: "new" })",
+    R"(workflow_start { site { restores { fetch { vm: "new" } } } })"};
 
 TEST(commands, those_that_need_space_are_rejected_while_the_state_is_full) {
   fixture f;
