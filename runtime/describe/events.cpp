@@ -138,7 +138,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kWorkflowStart, 2, {"task.request", "told to replace its disks", "replace its disks"}},
     {cmd::kWorkflowStart, 3, {"task.request", "told to restore a site", "restore a site"}},
     {cmd::kWorkflowStart, 4, {"task.request", "told to rebalance", "rebalance it"}},
-    {cmd::kWorkflowStart, 5, {"task.request", "told to leave the cluster", "remove it"}},
+    {cmd::kWorkflowStart, 5, {"node.remove", "told to leave the cluster", "remove it"}},
     {cmd::kWorkflowStart, 6, {"task.request", "told to stop its VMs", "prepare a power-off"}},
     {cmd::kTaskCancel, 0, {"task.cancel", "cancelled", "cancel it"}},
 });

@@ -51,8 +51,8 @@ class Events(RolesCase):
         alice.fails(NOT_ALLOWED, "cluster remove 3")
         self.assertEqual([(e["who"], e["node"]) for e in self.wait_for_events("--kind vm.console")], [("carol", 1)])
         self.assertEqual([e["who"] for e in self.wait_for_events("--kind cluster.backup")], ["carol"])
-        self.assertEqual([e["text"] for e in self.wait_for_events("--kind node.remove --by alice")],
-                         ["node 3: refused to remove it: not allowed"])
+        [denial] = self.wait_for_events("--kind node.remove --by alice")
+        self.assertRegex(denial["text"], "^node 3: refused to remove it: .*requires the admin role")
         bob.fails(NOT_ALLOWED, "snapshot create web@before --tenant shop")
         self.assertEqual([(e["who"], e["tenant"], e["text"]) for e in self.wait_for_events("--kind snapshot")],
                          [("bob", "shop", "snapshot shop/web@before: refused to create it from VM web: not allowed")])

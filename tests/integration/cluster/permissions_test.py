@@ -211,7 +211,7 @@ class CertificateUsers(TlsCase, RolesCase):
         self.root.ok("cluster remove 3", at=nodes[0])
         eventually("node 1 has applied the removal", lambda: third.ctl("kv get k", at=nodes[0])[0] == NOT_ALLOWED)
         for line in ("vm list", "cluster remove 2", "access grant eve admin --tenant *"):
-            self.assertIn("not a member", third.fails(NOT_ALLOWED, line, at=nodes[0])["message"])
+            self.assertRegex(third.fails(NOT_ALLOWED, line, at=nodes[0])["message"], "not a member|was removed")
 
 
 @without_init("that is the subject")

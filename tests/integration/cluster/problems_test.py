@@ -39,6 +39,7 @@ ELSEWHERE = {
     "integration/page/backups_test.py": {"policy.paused"},
     "integration/stores/scheduled_test.py": {"backup.missing", "policy.skipped"},
     "integration/stores/defaults_test.py": {"backup.local"},
+    "integration/stores/tasks_test.py": {"task.failed"},
     "unit/consensus/controllers/skipped_work_test.cpp": {"disk.unverified"},
 }
 # Passes the test of KVM once the file `works` exists, and emulates all the same.

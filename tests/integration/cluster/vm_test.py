@@ -295,7 +295,7 @@ class Vms(Case):
         self.create(cluster, "web")
         code, answer = cluster.ctl("node", "drain", "1")
         self.assertEqual((code, answer["error"]["code"]), (6, "invalid_state"))
-        self.assertIn("no other node can take web (node 2 needs 32", answer["error"]["message"])
+        self.assertIn("cannot leave: web (add a node with at least 32M memory", answer["error"]["message"])
         self.assertEqual(self.state_of(cluster, 1), "ready")
 
     def test_a_drain_fails_if_a_vm_does_not_start_on_its_new_node(self):

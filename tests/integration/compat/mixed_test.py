@@ -108,7 +108,7 @@ class MixedVersions(Case):
                 ("fail", f"token revoke {tag}-user"),
                 ("ok", f"access grant {tag}-user viewer --tenant shop"),
                 ("ok", f"access offboard {tag}-user"),
-                ("ok", "node drain 3 --force"),
+                ("ok", "node drain 3 --force --leave"),
                 ("ok", "node undrain 3"),
                 ("ok", f"vm delete {tag}"),
             ):

@@ -67,7 +67,8 @@ class PowerOff(Case):
         nodes.ok("vm", "create", "app", "--memory", "128M", "--after", "db", *guests.with_agent())
         nodes.ok("vm", "create", "spare", "--memory", "128M", "--stopped")
         eventually("the guest answers", lambda: nodes.ctl("vm", "exec", "app", "--", "true")[0] == 0, SECONDS)
-        self.assertEqual(nodes.ok("cluster", "power-off", timeout=SECONDS), {"stopped": 2, "started": 0, "killed": []})
+        result = nodes.ok("cluster", "power-off", timeout=SECONDS)
+        self.assertEqual(result, {"stopped": 2, "started": 0, "killed": [], "task": result["task"]})
 
         def steps(kinds):
             return [f"{e['kind']} {e['name']}" for e in nodes.ok("event", "list", "-n", "500")["events"]

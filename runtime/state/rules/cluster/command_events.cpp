@@ -368,6 +368,8 @@ bool produces_event(const pb::Command& c, bool was_denied) noexcept {
     case cmd::kPowerOffNext:   // repeats every poll
     case cmd::kVmCheck:        // changes nothing
       return was_denied;
+    case cmd::kWorkflowStart:  // otherwise `node.remove` would precede a removal that may fail
+      return was_denied || !c.workflow_start().has_removal();
     case cmd::kImageAdd:
     case cmd::kHostClaim:
     case cmd::kAuthoritySet:

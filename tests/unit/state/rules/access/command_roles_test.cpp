@@ -162,7 +162,10 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
                                      "viewer-all", "operator-all", "admin-all", "root"}) {
         ASSERT_TRUE(f.sm.load(before.bytes()));
         const bool is_allowed = name == "root" || std::ranges::count(row.allowed, name) == 1;
-        EXPECT_EQ(code_as(name, row.command) != errc::permission_denied, is_allowed)
+        // From level 6, a command without a caller is not applied at all.
+        const bool is_nameless = name.empty() && f.sm.inventory()->level >= 6;
+        const auto denial = is_nameless ? errc::unavailable : errc::permission_denied;
+        EXPECT_EQ(code_as(name, row.command) != denial, is_allowed)
             << name << ": " << row.command;
       }
     }
