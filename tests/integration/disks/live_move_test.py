@@ -208,7 +208,7 @@ class Moves(Case):
         os.write(screen, b"n\n")
         subprocess.run([BIN, "ctl", "--connect", self.nodes[0].address, "vm", "migrate", "db"], stdin=terminal,
                        stdout=terminal, stderr=terminal, env=environment(), timeout=TIMEOUT, check=False)
-        self.assertRegex(os.read(screen, 4096), b"(?s)vm set db --track-changes.*Restart db.*nothing was changed")
+        self.assertRegex(os.read(screen, 4096), b"(?s)db is shut down.*vm set db --track-changes.*nothing was done")
         self.assertEqual((self.vm()["pid"], self.vm()["move_to"]), (before["pid"], 0))
 
         self.nodes.ok("vm", "set", "db", "--track-changes")

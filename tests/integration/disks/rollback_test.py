@@ -71,12 +71,13 @@ class Rollbacks(Case):
         # Without a guest that writes, another program stands in for it.
         self.ok("vm", "stop", "db", "--force", "--wait")
         later = self.content[:MIB] + b"later" + self.content[MIB + 5:]
-        self.replicas()[0].write_bytes(later)
+        with self.replicas()[0].open("r+b") as file:  # a truncated replica could drop out of sync
+            file.write(later)
         (first,) = self.kept()
-        code, text, _ = run("ctl", "--connect", self.nodes[0].address, "snapshot", "restore", "db@good",
-                            env=self.nodes.client_env)
+        code, text, err = run("ctl", "--connect", self.nodes[0].address, "snapshot", "restore", "db@good",
+                              env=self.nodes.client_env)
         (second,) = self.kept()
-        self.assertEqual((code, first == second), (0, False), text)
+        self.assertEqual((code, first == second), (0, False), err)
         self.assertIn(f"kept as the snapshot {second} until", text)
         self.ok("vm", "start", "db")
         self.wait_until_in_sync()

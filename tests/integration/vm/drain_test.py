@@ -50,8 +50,10 @@ class Drain(Case):
         self.create_on_first(cluster, "old", "--disk", "1M", "--command", "sleep 1000")
         cluster.ok("vm", "delete", "old", "--yes")
         eventually("the VM is in the trash", lambda: cluster.ok("trash", "list")["vms"])
-        self.assertIn("node 1 still runs a, and has the only replica of the deleted old",
-                      self.stderr_of(cluster, "cluster", "remove", "1", "--yes"))
+        self.assertIn("node 1 has the last usable replica of the deleted old",
+                      self.stderr_of(cluster, "cluster", "remove", "1", "--yes", code=6))
+        cluster.ok("trash", "delete", "old")
+        cluster.ok("cluster", "remove", "1")
         self.assertIn(cluster[1].ok("vm", "show", "a")["node"], (2, 3))
 
         cluster[1].ok("vm", "set", "b", "--node", "any")

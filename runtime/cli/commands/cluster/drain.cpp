@@ -306,6 +306,8 @@ class drain final : public procedure {
     if (follower_.has_timed_out(now))
       return finish_with(make_error(errc::timeout, "timed out: " + text, background_hint()));
     task::step next{.what = task::step::kind::wait, .wait_ms = drain_poll_ms};
+    if (!has_ended && !is_return_ && !text.empty())
+      text.insert(0, "still on node " + inv_.args[0] + ": ");
     if (text != note_) next.note = note_ = std::move(text);
     return next;
   }

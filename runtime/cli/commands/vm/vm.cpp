@@ -440,6 +440,7 @@ std::vector<command_spec> vm_changes() {
        contract::log_entry(
            stops("A guest that does not migrate live is shut down, and boots on the other node.")
                .unless("--abort|--live")
+               .showing(migration_advice)
                .asked(asking::if_found),
            "Vm")
            .with(vm_wait({}, long_work::waits_on_terminals)),

@@ -87,9 +87,12 @@ bool restarts_guest(const pb::MovePlan& plan) {
   return plan.refusal().empty() && !plan.live() && !plan.is_stopped();
 }
 
-std::string tracking_advice(const invocation& inv) {
-  return "after `" + command_about("vm set", build::tenant_of(inv), inv.arg(0)) +
+std::string tracking_advice(const std::string& tenant, const std::string& vm) {
+  return "after `" + command_about("vm set", tenant, vm) +
          " --track-changes` and one restart, it migrates live";
+}
+std::string tracking_advice(const invocation& inv) {
+  return tracking_advice(build::tenant_of(inv), std::string{inv.arg(0)});
 }
 
 json migration_plan_json(const pb::MovePlan& plan) {
@@ -302,6 +305,12 @@ build::result build::vm_migrate(const invocation& i, const request_context& c) {
 
 /// Without --until-done or --no-wait, `vm migrate` is a single request, with the reply and exit
 /// code that scripts expect. On a terminal, adapt_to_output() adds --until-done.
+std::string migration_advice(const command_result& tried) {
+  if (!tried.answer || !tried.answer->migration().plan().needs_tracking()) return {};
+  const auto& vm = tried.answer->vm().spec();
+  return printable("Hint: " + tracking_advice(vm.tenant(), vm.name())) + ".\n";
+}
+
 std::unique_ptr<procedure> make_migration(const procedure_plan& plan) {
   const auto& inv = plan.inv;
   const bool is_human_output = plan.who == caller::person && inv.value("-o") != "json";

@@ -48,6 +48,8 @@ namespace build {
 [[nodiscard]] result vm_migrate(const invocation& i, const request_context& c);
 }
 
+/// Says how the VM of a dry run could migrate live, for the question.
+[[nodiscard]] std::string migration_advice(const command_result& tried);
 [[nodiscard]] std::unique_ptr<procedure> make_migration(const procedure_plan& plan);
 
 /// These render the result of a dry run.

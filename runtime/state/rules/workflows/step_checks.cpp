@@ -76,7 +76,10 @@ class workflow_step_check {
     auto out = done();
     out.mutable_failure()->set_code(static_cast<std::uint32_t>(why.code));
     out.mutable_failure()->set_message(why.message);
-    out.mutable_failure()->set_hint(why.hint);
+    auto hint = why.hint;
+    if (step_.kind() == pb::TaskStep::SNAPSHOT && stored_job().snapshot().before_rollback())
+      hint += std::string{hint.empty() ? "" : "; "} + "--discard gives the present state up";
+    out.mutable_failure()->set_hint(std::move(hint));
     return out;
   }
   [[nodiscard]] std::string sentence(const reason& why) const {

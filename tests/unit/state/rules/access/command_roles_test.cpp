@@ -165,8 +165,7 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
         // From level 6, a command without a caller is not applied at all.
         const bool is_nameless = name.empty() && f.sm.inventory()->level >= 6;
         const auto denial = is_nameless ? errc::unavailable : errc::permission_denied;
-        EXPECT_EQ(code_as(name, row.command) != denial, is_allowed)
-            << name << ": " << row.command;
+        EXPECT_EQ(code_as(name, row.command) != denial, is_allowed) << name << ": " << row.command;
       }
     }
     ASSERT_TRUE(f.sm.load(before.bytes()));
