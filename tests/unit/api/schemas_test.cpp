@@ -49,10 +49,12 @@ void expect_types(const schema_json& schema, const std::string& where) {
 
 TEST(schemas, every_result_has_required_keys_and_every_key_a_type) {
   const result_schemas all;
-  for (const auto& one : all.named().items()) {
-    EXPECT_EQ(one.value().contains("required"), one.key() != "Done") << one.key();
-    expect_types(one.value(), one.key());
-  }
+  for (const auto& one : all.named().items())
+    for (const auto& shape : one.value().value("anyOf", schema_json::array({one.value()}))) {
+      EXPECT_EQ(shape.contains("required") || shape.contains("$ref"), one.key() != "Done")
+          << one.key();
+      expect_types(shape, one.key());
+    }
 }
 
 bool has_free_value(const parameter& m) {

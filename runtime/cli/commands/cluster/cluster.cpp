@@ -446,6 +446,14 @@ view digest_view() {
           }};
 }
 
+consequence removal_consequence() {
+  return destroys(
+             "The node leaves the cluster permanently. It is drained first, unless --no-drain is "
+             "given: then what only this node has is lost.")
+      .asked(asking::by_name)
+      .ending(", and remove the node permanently");
+}
+
 }  // namespace
 
 const resource& cluster_resource() {
@@ -469,12 +477,7 @@ const resource& cluster_resource() {
             cluster_join},
            {"cluster", "remove", node_arg, remove_flags,
             "drain a node and remove it from the cluster permanently", "cluster remove 3",
-            contract::change(
-                destroys("The node leaves the cluster permanently. It is drained first, unless "
-                         "--no-drain is given: then what only this node has is lost.")
-                    .asked(asking::by_name)
-                    .ending(", and remove the node permanently"),
-                "Members|StartedTask")
+            contract::change(removal_consequence(), "Members|StartedTask")
                 .waits()
                 .with_dry_run()
                 .needs(workflows_level, "--no-drain"),

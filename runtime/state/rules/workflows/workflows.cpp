@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "messages/domain/levels.hpp"
+#include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"

@@ -161,11 +161,10 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
       for (const std::string name : {"", "outsider", "viewer-shop", "operator-shop", "admin-shop",
                                      "viewer-all", "operator-all", "admin-all", "root"}) {
         ASSERT_TRUE(f.sm.load(before.bytes()));
+        if (name.empty() && f.sm.inventory()->level >= 6) continue;  // see callers_test.cpp
         const bool is_allowed = name == "root" || std::ranges::count(row.allowed, name) == 1;
-        // From level 6, a command without a caller is not applied at all.
-        const bool is_nameless = name.empty() && f.sm.inventory()->level >= 6;
-        const auto denial = is_nameless ? errc::unavailable : errc::permission_denied;
-        EXPECT_EQ(code_as(name, row.command) != denial, is_allowed) << name << ": " << row.command;
+        EXPECT_EQ(code_as(name, row.command) != errc::permission_denied, is_allowed)
+            << name << ": " << row.command;
       }
     }
     ASSERT_TRUE(f.sm.load(before.bytes()));
