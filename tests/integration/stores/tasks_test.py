@@ -6,6 +6,7 @@ import subprocess
 
 from backed_up import BackedUp  # adds lib/ to sys.path
 import counting_disk
+from api import Api
 from harness import BACKGROUND_TIMEOUT, BIN, TIMEOUT, environment, eventually, main
 
 
@@ -120,6 +121,10 @@ class Tasks(BackedUp):
         cluster = self.counting_cluster()
         count = self.let_count(cluster)
         node = cluster.node(cluster.ok("vm", "show", "web")["node"])
+        api = Api(node.url)
+        self.addCleanup(api.close)
+        tried = api.post("cluster/remove", node=node.number, no_drain=True, dry_run=True).body
+        self.assertIn(f"Without a drain, node {node.number} still runs web.", json.dumps(tried["consequences"]))
         members = node.ok("cluster", "remove", str(node.number), timeout=BACKGROUND_TIMEOUT)["members"]
         self.assertEqual({member["node"] for member in members}, {1, 2, 3} - {node.number})
         self.assertEqual(node.process.wait(TIMEOUT), 13)

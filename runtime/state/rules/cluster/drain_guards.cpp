@@ -132,7 +132,7 @@ pb::Answer losses_of_forced_removal(const machine::tables& t, const pb::Command&
     refuse(out, why->code, why->message, why->hint);
     return out;
   }
-  out.mutable_done();
+  out.mutable_tasks();  // none would start
   auto& found = *out.mutable_consequences();
   if (const node_id id{c.node_retire()}; t.vms_and_nodes.node(id))
     if (const auto why = obstacle_to_removal(t, id))
