@@ -90,7 +90,7 @@ pb::Task task_of_request(const start_request& request) {
   return out;
 }
 
-/// Leaves out what a client plans anew when its command is repeated.
+/// Omits the parts that a client plans again, so that a repeated command has the same fingerprint.
 std::uint64_t fingerprint_of(const start_request& request) {
   start_request same;
   if (request.has_rollback()) *same.mutable_rollback() = request.rollback();
