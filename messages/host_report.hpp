@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "messages/paths.hpp"
@@ -30,9 +31,19 @@ struct drive_status {
   [[nodiscard]] bool is_hung() const noexcept { return silent_ms >= hung_ms; }
 };
 
+/// The worker of a node that has been stuck the longest.
+struct stuck_worker {
+  static constexpr std::size_t name_max = 15;  // that of a thread
+
+  std::string name = {};       // empty if none is stuck
+  std::uint32_t seconds = 0;   // since its last progress
+  bool has_no_thread = false;  // it has work, but the host refuses to start its thread
+};
+
 struct host_report {
   drive_status drive = {};
   path_report paths = {};
+  stuck_worker stuck = {};
   /// Set by the leader: it has delayed the drop of a replica for nearly as long as it may.
   bool is_drop_overdue = false;
 };

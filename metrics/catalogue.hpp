@@ -69,7 +69,7 @@ inline constexpr std::size_t peers_max = 64;
 /// A label's name, such as "class", and its values in the order of the enum that indexes them.
 struct label_info {
   std::string_view name;
-  std::array<std::string_view, 56> values;
+  std::array<std::string_view, 64> values;
   std::size_t count;
 };
 
@@ -158,8 +158,9 @@ inline constexpr std::array<label_info, label_count> labels{{
       "disk.unverified",
       "trash.purged_early",
       "backup.local",
-      "task.failed"},
-     56},
+      "task.failed",
+      "node.worker_stuck"},
+     57},
     {"peer", {}, 0},
 }};
 

@@ -13,6 +13,9 @@ slice encode_lease_request(const lease_request& what) {
   r.set_sent_ns(what.sent_ns);
   r.set_drive_sync_ms(what.host.drive.sync_ms);
   r.set_drive_silent_ms(what.host.drive.silent_ms);
+  r.set_stuck_worker(what.host.stuck.name);
+  r.set_stuck_seconds(what.host.stuck.seconds);
+  r.set_has_no_thread(what.host.stuck.has_no_thread);
   const auto& paths = what.host.paths;
   auto& to = *r.mutable_paths();
   for (const auto& fault : paths.faults) write_fault(fault, *to.add_faults());
@@ -35,6 +38,8 @@ std::optional<lease_request> decode_lease_request(const slice& bytes) {
       {.peers = from.peers(), .has_second = from.has_second(), .is_unsteady = from.is_unsteady()}};
   for (const auto& fault : from.faults()) host.paths.faults.push_back(from_proto(fault));
   for (const auto node : from.stranded()) host.paths.stranded.emplace_back(node);
+  host.stuck = {r.stuck_worker().substr(0, stuck_worker::name_max), r.stuck_seconds(),
+                r.has_no_thread()};
   return lease_request{node_id{r.node()}, r.incarnation(), r.sent_ns(), std::move(host)};
 }
 
