@@ -40,12 +40,24 @@ struct stuck_worker {
   bool has_no_thread = false;  // it has work, but the host refuses to start its thread
 };
 
+/// A host's wall clock (runtime/consensus/member/leader_clock.hpp).
+struct clock_report {
+  /// Clocks that are closer than this agree.
+  static constexpr std::int64_t tolerance_ms = 60'000;
+
+  std::int64_t unix_ms = 0;      // 0 if the node does not report it
+  bool is_synchronised = false;  // by NTP, according to the kernel
+};
+
 struct host_report {
   drive_status drive = {};
   path_report paths = {};
   stuck_worker stuck = {};
   /// Set by the leader: it has delayed the drop of a replica for nearly as long as it may.
   bool is_drop_overdue = false;
+  clock_report clock = {};
+  /// Set by the leader: how far that clock is ahead of the others, if it does not agree with them.
+  std::int64_t clock_error_ms = 0;
 };
 
 }  // namespace blixard

@@ -159,8 +159,10 @@ inline constexpr std::array<label_info, label_count> labels{{
       "trash.purged_early",
       "backup.local",
       "task.failed",
-      "node.worker_stuck"},
-     57},
+      "node.worker_stuck",
+      "node.clock_wrong",
+      "cluster.deletions_held"},
+     59},
     {"peer", {}, 0},
 }};
 

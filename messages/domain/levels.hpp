@@ -271,5 +271,7 @@ inline constexpr std::uint32_t kept_memory_level = 6;
 inline constexpr std::uint32_t in_place_move_level = 6;
 /// A failback returns each disk to the pool that it was in.
 inline constexpr std::uint32_t failback_pools_level = 6;
+/// The cluster has one time, and deletes nothing on the word of one clock.
+inline constexpr std::uint32_t one_clock_level = 6;
 
 }  // namespace blixard

@@ -195,6 +195,13 @@ std::string data_safety_sentence(const text_context& v, const reason& why) {
              (name_of(why, 0).empty() ? " disk" : " in pool " + quote(name_of(why, 0))) + ", " +
              format_size(number_of(why, 1)) + " free beside " + format_size(number_of(why, 2)) +
              " of deleted VMs in the trash";
+    case reason::CLOCK_STEPPED:
+      return std::string{"the cluster's time was set "} +
+             (number_of(why, 1) != 0 ? "back" : "forward") + " by " +
+             format_duration_ms(first * 1000) + ", to agree with " +
+             (number_of(why, 2) == pb::ClockSet::MAJORITY ? "most of the clocks"
+              : number_of(why, 2) == pb::ClockSet::NTP    ? "a clock that NTP has synchronised"
+                                                          : "the leader's clock");
     case reason::TRASH_MADE_ROOM:
       return "deleted from the trash: " +
              (first == 0 ? "the trash was full" : v.node(first) + " needed the disk space");

@@ -190,6 +190,7 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::TRASH_DELETED, {"trash.delete"}},
     {reason::TRASH_EXPIRED, {"trash.expired"}},
     {reason::TRASH_MADE_ROOM, {"trash.expired"}},
+    {reason::CLOCK_STEPPED, {"cluster.clock"}},
     {reason::RUNS, {"vm.running"}},
     {reason::NODE_DOWN, {"vm.lost_node"}},
     {reason::NODE_REMOVED, {"vm.lost_node"}},

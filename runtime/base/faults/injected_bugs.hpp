@@ -168,9 +168,16 @@ enum class bug : std::uint8_t {
   lost_disk_comes_back,
   /// A node cannot detect that a VM's saved memory has been discarded.
   discard_keeps_memory,
-  /// The leader expires a VM by its own wall clock, assuming that it matches the clock that set the
-  /// TTL.
+  /// Deadlines stay where they are when the cluster's time jumps.
   expires_by_calendar,
+  /// A command keeps the time of the node that has received it.
+  stamped_by_proposer,
+  /// The leader takes its own clock for the majority's.
+  leader_trusts_its_clock,
+  /// A schedule waits for a time that was computed before the clock was set back.
+  schedule_never_rewinds,
+  /// A leader hands over because of its clock, although the next one's is no better.
+  hands_over_to_any_clock,
   /// A VM is deleted because of a TTL that has since been changed.
   old_limit_counts,
   /// A VM's files are removed although the VM is in the trash.

@@ -413,7 +413,7 @@ class workflow_plan : command_context {
       c.mutable_node_drain()->set_node(id);
       c.mutable_node_drain()->set_drain(true);
       // A cancellation must not end a drain that the user began.
-      add(pb::TaskStep::DRAIN, c).set_has_result(node->info->draining());
+      add(pb::TaskStep::DRAIN, c).set_was_draining(node->info->draining());
     } else if (const auto why = obstacle_to_removal(tables, node->id)) {
       return reject(why->code, why->message, why->hint);
     }

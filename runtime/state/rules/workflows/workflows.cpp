@@ -85,7 +85,7 @@ class workflow_change : command_context {
       if (const auto& step = *find_step(tables, id(), number); !runs_job(step))
         close(step, pb::Task::CANCELLED);
     if (const auto* first = find_step(tables, id(), 0);
-        first->kind() == step_kind::DRAIN && first->attempts() != 0 && !first->has_result()) {
+        first->kind() == step_kind::DRAIN && first->attempts() != 0 && !first->was_draining()) {
       pb::NodeDrain undo;
       undo.set_node(first->node());
       pb::Answer ignored;
