@@ -161,8 +161,9 @@ inline constexpr std::array<label_info, label_count> labels{{
       "task.failed",
       "node.worker_stuck",
       "node.clock_wrong",
-      "cluster.deletions_held"},
-     59},
+      "cluster.deletions_held",
+      "node.drained"},
+     60},
     {"peer", {}, 0},
 }};
 

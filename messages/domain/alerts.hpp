@@ -86,6 +86,7 @@ inline constexpr alert_kind disk_unverified{"disk.unverified", pb::SEVERITY_WARN
 inline constexpr alert_kind trash_purged{"trash.purged_early", pb::SEVERITY_WARNING};
 inline constexpr alert_kind backup_local{"backup.local", pb::SEVERITY_WARNING};
 inline constexpr alert_kind task_failed{"task.failed", pb::SEVERITY_WARNING};
+inline constexpr alert_kind node_drained{"node.drained", pb::SEVERITY_WARNING};
 inline constexpr alert_kind worker_stuck{"node.worker_stuck", pb::SEVERITY_WARNING};
 inline constexpr alert_kind clock_wrong{"node.clock_wrong", pb::SEVERITY_WARNING};
 inline constexpr alert_kind deletions_held{"cluster.deletions_held", pb::SEVERITY_WARNING};
@@ -102,7 +103,7 @@ inline constexpr std::array all{
     link_bad,           path_bad,           two_voters,      ca_expiring,      image_lost,
     restore_unfinished, backup_missing,     policy_paused,   standby_late,     standby_misfit,
     split_brain,        policy_skipped,     disk_unverified, trash_purged,     backup_local,
-    task_failed,        worker_stuck,       clock_wrong,     deletions_held};
+    task_failed,        worker_stuck,       clock_wrong,     deletions_held,   node_drained};
 }  // namespace alert_kinds
 
 /// Indexed by pb::Severity. These names are JSON values.

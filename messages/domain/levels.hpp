@@ -273,5 +273,14 @@ inline constexpr std::uint32_t in_place_move_level = 6;
 inline constexpr std::uint32_t failback_pools_level = 6;
 /// The cluster has one time, and deletes nothing on the word of one clock.
 inline constexpr std::uint32_t one_clock_level = 6;
+/// A node records since when it is drained.
+inline constexpr std::uint32_t drain_times_level = 6;
+/// No two members have the same name, and a node records its former names.
+inline constexpr std::uint32_t node_names_level = 6;
+/// A report of damage is ignored if a repair has been recorded since its blocks were read.
+inline constexpr std::uint32_t late_damage_level = 6;
+/// A restore avoids pools without enough free space, and a strict member of an anti-affinity group
+/// can join soft ones that were restored before it.
+inline constexpr std::uint32_t restore_placement_level = 6;
 
 }  // namespace blixard

@@ -37,7 +37,11 @@ std::string maintenance_sentence(const text_context& v, const reason& why,
     case reason::NODE_NOT_READY:
       return node() + " is not ready";
     case reason::NO_MAJORITY_WITHOUT:
-      return "the nodes in service have no majority without " + node();
+      return with_cause("the nodes in service have no majority without " + node());
+    case reason::CUT_OFF_WITHOUT:
+      return with_cause(v.node(number_of(why, 1)) + " would be cut off without " + node());
+    case reason::PATH_IS_BROKEN:
+      return "the path between " + node() + " and " + v.node(number_of(why, 1)) + " is broken";
     case reason::HAS_NO_HOOK:
       return "the host of " + node() + " has no executable /etc/blixard/maintenance-hook";
     case reason::HOOK_RUNS:

@@ -132,6 +132,7 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "drain_ends_early",
     "drain_without_bound",
     "drain_asks_once",
+    "forecast_ignores_paths",
     "chunk_of_another",
     "chunk_behind_a_gap",
     "incoming_unchecked",

@@ -114,6 +114,8 @@ enum class bug : std::uint8_t {
   drain_without_bound,
   /// The leader never repeats its request to migrate a VM during a drain.
   drain_asks_once,
+  /// A forecast counts the voters that answer the leader, whatever the paths between them.
+  forecast_ignores_paths,
 
   // --- Snapshot transfer
   /// A chunk of a different snapshot is added to the snapshot being received.

@@ -144,7 +144,7 @@ json advice_json(const pb::Advice& way) {
   auto out = list_json("steps", way.steps(), [](const pb::Advice::Step& step) {
     constexpr std::array<const char*, pb::Advice::Action_ARRAYSIZE> actions{
         "run",  "start_node", "mount_pool",  "replace_drive", "make_room",
-        "wait", "inspect",    "check_drive", "check_link"};
+        "wait", "inspect",    "check_drive", "check_link",    "join_node"};
     return json{{"action", pb::Advice::Action_IsValid(step.action())
                                ? actions[static_cast<std::size_t>(step.action())]
                                : "unknown"},

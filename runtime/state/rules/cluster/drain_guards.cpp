@@ -51,12 +51,12 @@ std::string name_with_tenant(const pb::Vm& vm) {
 
 void add_voters(const inventory& in, const node_observer& observer, pb::CheckedDrain& request) {
   const voters known{in, observer};
-  pb::Forecast counts;
-  known.count(counts);
-  request.set_voters(counts.voters());
-  request.clear_answering();
+  request.clear_voters();
   in.nodes.for_each([&](const node_usage& n) {
-    if (known.answers(n.id)) request.add_answering(n.id.value());
+    if (!observer || !observer(n.id).votes) return;
+    auto& voter = *request.add_voters();
+    voter.set_node(n.id.value());
+    voter.set_answers(known.answers(n.id));
   });
 }
 
@@ -69,12 +69,13 @@ void drain_node_if_safe(const command_context& w, const pb::CheckedDrain& reques
   pb::Answer planned;
   if (!request.leave()) w.tables.answer(q, planned);
   auto& forecast = *planned.mutable_forecast();
-  forecast.set_voters(request.voters());
+  forecast.set_voters(static_cast<std::uint32_t>(request.voters_size()));
   // A drained node may be switched off at any moment.
   forecast.set_voters_left(
-      static_cast<std::uint32_t>(std::ranges::count_if(request.answering(), [&](std::uint64_t id) {
-        const auto node = w.vms_and_nodes.node(node_id{id});
-        return id != request.drain().node() && node && !node->draining() && !node->removed();
+      static_cast<std::uint32_t>(std::ranges::count_if(request.voters(), [&](const pb::Voter& v) {
+        const auto node = w.vms_and_nodes.node(node_id{v.node()});
+        return v.answers() && v.node() != request.drain().node() && node && !node->draining() &&
+               !node->removed();
       })));
   const auto node = w.vms_and_nodes.node(node_id{request.drain().node()});
   if (const auto why = describe::refusal_of_drain(request, forecast);
