@@ -261,6 +261,7 @@ class fleet {
 [[nodiscard]] const rule_set& file_rules();
 [[nodiscard]] const rule_set& survey_rules();
 [[nodiscard]] const rule_set& link_rules();
+[[nodiscard]] const rule_set& clock_rules();
 [[nodiscard]] const rule_set& pool_rules();
 [[nodiscard]] const rule_set& stack_rules();
 [[nodiscard]] const rule_set& power_off_rules();

@@ -56,7 +56,7 @@ std::shared_ptr<const std::string> shared(std::string text) {
 
 // Hashes the bytes as they are in the log, so that the result does not depend on how a version
 // handles unknown fields.
-std::uint64_t fingerprint(std::string_view command) {
+std::uint64_t fingerprint(std::string_view command, bool may_have_stamp) {
   hash128 sum;
   const auto add = [&](int field, std::string_view bytes) {
     sum += hash_of(object_kind::result, static_cast<std::uint64_t>(field), bytes);
@@ -64,6 +64,7 @@ std::uint64_t fingerprint(std::string_view command) {
   for_each_field(command, [&](int field, std::string_view bytes) {
     if (field == pb::Command::kClientFieldNumber || field == pb::Command::kSeqFieldNumber ||
         field == pb::Command::kTimeMsFieldNumber ||
+        (field == pb::Command::kClockFieldNumber && may_have_stamp) ||
         (field == pb::Command::kWhoFieldNumber && !injected(access_bug::who_in_fingerprint)))
       return;
     // Skip the secrets: sessions are in backups, where the hash would allow guessing passphrases.

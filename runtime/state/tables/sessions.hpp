@@ -77,7 +77,7 @@ struct former_order {
 
 /// Returns a hash that identifies a command among a client's retries; never 0. It excludes the time
 /// and the fields that nodes add, which may differ in a retry.
-[[nodiscard]] std::uint64_t fingerprint(std::string_view command);
+[[nodiscard]] std::uint64_t fingerprint(std::string_view command, bool may_have_stamp = false);
 
 struct session_order {
   using key_type = std::string;
