@@ -4,6 +4,7 @@ import json
 import pathlib
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
 
@@ -13,6 +14,9 @@ import lan
 import released
 import restic
 from harness import eventually, fetch, full, main
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "walk"))
+from task_faults import FAULTS, TaskRun  # noqa: E402
 
 
 def setUpModule():
@@ -130,6 +134,63 @@ class Standby(TwoSites):
         code, answer = self.a.ctl("backup", "restore", "--all", "--cluster", self.b.id, "--replace", "--start")
         self.assertNotEqual(code, 0, answer)
         return json.dumps(answer)
+
+    def switch_with_fault(self, site, fault, names, *flags):
+        """Returns true if the fault has met the task. If that has not switched all VMs, the same command must."""
+        words = ("backup", "restore", "--all", *flags)
+        node = site.rows("site-a" if site is self.b else "site-b")[names[0]]["standby"]["node"]
+        task = TaskRun(site, "site-restore", words, node).meet(fault, self.random)
+        self.assertIsNone(task.refusal)
+        site.wait_ready().wait_voters()
+        if task.end["state"] != "done":
+            site.ok(*words)
+        return task.has_met_fault
+
+    def assert_continues(self, site, name, data, count, stale=0):
+        """The guest must count on from `count`, and not from `stale`. Returns its count after it has stopped."""
+        def printed():
+            lines = site.ctl("vm", "logs", name, "-n", "10000")[1].get("result", {}).get("lines", [])
+            numbers = counting_disk.printed_numbers(lines)
+            return max(numbers, default=0) > max(count, stale) + 10 and numbers
+
+        self.assertEqual([n for n in eventually(f"{name} counts on", printed, 90) if stale + 1 < n < count], [])
+        site.stop(name)
+        content = site.replica(name).read_bytes()
+        self.assertTrue(content[MIB:] == data, f"{name} has other data")
+        return counting_disk.stored_count(content)
+
+    @full
+    def test_a_failover_and_a_failback_survive_each_fault(self):
+        names = ("one", "two")
+        a, b = self.a, self.b = self.site("a", 3), self.site("b", 3)
+        for name in names:
+            self.add_counter(a, name, "--stop-timeout", 1)
+            a.stop(name)
+        data = {name: a.replica(name).read_bytes()[MIB:] for name in names}
+        at_a = {name: counting_disk.stored_count(a.replica(name).read_bytes()) for name in names}
+        self.back_up_to_target(a)
+        self.follow(b, a)
+        for kind, fault in FAULTS.items():
+            missed = {"failover", "failback"}
+            for _ in range(8):
+                if self.switch_with_fault(b, fault, names, "--cluster", a.id, "--others-are-off", "--start"):
+                    missed.discard("failover")
+                at_b = {name: self.assert_continues(b, name, data[name], at_a[name]) for name in names}
+                if len(a.ok("policy", "list")["policies"]) == 1:
+                    self.back_up_to_target(b)
+                    self.follow(a, b, name="site-b")
+                else:
+                    b.ok("policy", "run", "dr", "--wait")
+                    a.ok("policy", "run", "site-b", "--wait")
+                if self.switch_with_fault(a, fault, names, "--cluster", b.id, "--replace", "--start"):
+                    missed.discard("failback")
+                at_a = {name: self.assert_continues(a, name, data[name], at_b[name], at_a[name]) for name in names}
+                b.ok("vm", "delete", *names, "--now", "--wait")
+                a.ok("policy", "run", "dr", "--wait")
+                b.ok("policy", "run", "site-a", "--wait")
+                if not missed:
+                    break
+            self.assertFalse(missed, f"the fault `{kind}` has always come too late")
 
     @full
     def test_a_hostile_target_harms_neither_the_copies_nor_the_host(self):

@@ -208,17 +208,26 @@ class Rig:
     def replace(self, number):
         """Removes a node that is down, and adds a new one."""
         self.ok("cluster", "remove", str(number), "--no-drain", "--yes")
+        self.forget(number)
+        self.join()
+
+    def forget(self, number):
+        """Ends what is left of a node that the cluster has removed."""
         self.removed.add(number)
+        self.cluster.node(number).end()
+        self.reconnect()
+
+    def join(self):
         self.script.append("# join a new node")
         node = self.cluster.add()
         self.reconnect()
         self.wait_for_node(node.number, "ready")
         self.add_pool()
 
-    def wait_for_node(self, number, state):
+    def wait_for_node(self, number, *states):
         def reached():
             nodes = self.ask("cluster", "status").get("result", {}).get("nodes", [])
             is_voter = lambda node: node["role"] in ("leader", "follower")  # noqa: E731
-            return any(n["id"] == number and n["state"] == state and (state == "down" or is_voter(n)) for n in nodes)
+            return any(n["id"] == number and n["state"] in states and ("down" in states or is_voter(n)) for n in nodes)
 
-        eventually(f"node {number} is {state}", reached)
+        eventually(f"node {number} is {states[0]}", reached)

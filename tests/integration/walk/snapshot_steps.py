@@ -106,14 +106,17 @@ def snapshot_restore_and_restart(s):
 
 def check_copy(s, copy, *command, pools=None):
     """Creates a temporary VM from a snapshot or backup, compares its disks and their pools, and deletes it."""
-    clone = Slot("clone", "clone", s.slot.tenant, ())
-    names = [disk["name"] for disk in s.attempt(*command, *s.slot.of_tenant, must=[not copy and "no "],
-                                                may=[copy and copy.of.network == "lab" and "network 'lab'",
-                                                     copy and copy.group and "no node can"])["disks"]]
+    s.attempt(*command, *s.slot.of_tenant, must=[not copy and "no "],
+              may=[copy and copy.of.network == "lab" and "network 'lab'", copy and copy.group and "no node can"])
+    check_and_delete(s, copy, Slot("clone", "clone", s.slot.tenant, ()), pools)
+
+
+def check_and_delete(s, copy, clone, pools=None):
+    shown = s.shown(clone)
+    names = [disk["name"] for disk in shown["disks"]]
     if len(names) != len(copy.disks):
         raise Mismatch("a copy has the wrong disks", f"{names} instead of {sorted(copy.disks)}")
     disks = {name: dataclasses.replace(copy.disks[name.split("-")[0]][1]) for name in names}
-    shown = s.shown(clone)
     if pools and pools != {disk["name"].split("-")[0]: disk["pool"] for disk in shown["disks"]}:
         raise Mismatch("a copy is in the wrong pools", f"{shown['disks']} instead of {pools}")
     s.world.vms[clone] = Vm("running", disks.pop(""), shown["copies"], shown["placement"]["anti_affinity"] or "",

@@ -636,16 +636,18 @@ def fail_host(s):
     kill_host(s, node_of_vm(s))
 
 
+def has_only_copies_on(s, node):
+    disks = [disk for disk in s.rig.read("disk", "list")["disks"] if disk.get("copies")]
+    return (any(checks.in_sync(disk) == {node} for disk in disks)
+            or any(vm["saved_memory"] and vm["node"] == node for vm in s.rig.vms().values())
+            or any(vm["nodes"] == [node] for vm in s.rig.read("trash", "list")["vms"]))
+
+
 @operation
 def replace_host(s):
     """Replaces a node that has no data of which there is no other replica."""
     node = node_of_vm(s)
-    vms = s.rig.vms().values()
-    disks = [disk for disk in s.rig.read("disk", "list")["disks"] if disk.get("copies")]
-    is_needed = (any(checks.in_sync(disk) == {node} for disk in disks)
-                 or any(vm["saved_memory"] and vm["node"] == node for vm in vms)
-                 or any(vm["nodes"] == [node] for vm in s.rig.read("trash", "list")["vms"]))
-    if is_needed:
+    if has_only_copies_on(s, node):
         raise Refused
     kill_host(s, node)
     s.rig.replace(node)

@@ -39,16 +39,20 @@ SLOW = {"fail_host": 0.1, "replace_host": 0.05, "backup_run": 0.3, "backup_resto
         "backup_delete_all": 0.3, "backup_replace": 0.3, "backup_attach": 0.3, "backup_protect": 0.2,
         "fail_slow_host": 0.05, "stall_log": 0.05, "break_path": 0.05, "spoil_link": 0.1,
         "migrate_on_slow_network": 0.2, "backup_restore_disk": 0.3, "disk_move_live": 0.3, "fail_live_move": 0.1,
-        "backup_files": 0.05, "standby_refresh": 0.3}
+        "backup_files": 0.05, "standby_refresh": 0.3, "rollback_with_fault": 0.3, "replacement_with_fault": 0.3,
+        "site_restore_with_fault": 0.2, "rebalance_with_fault": 0.2, "removal_with_fault": 0.05,
+        "power_off_with_fault": 0.3}
 # Random steps rarely lead to the state that these operations need, so in half of the cases these steps come first.
 LEAD_UP = {name: before.split() for before, names in {
-    "create start": "fail_live_move disk_move_live fail_drive rot_block rot_before_copy migrate_on_slow_network",
+    "create start": "fail_live_move disk_move_live fail_drive rot_block rot_before_copy migrate_on_slow_network "
+                    "site_restore_with_fault rebalance_with_fault",
     "create start power_off": "undo_repair lose_file accept_needless_loss",
     "create delete": "undelete undelete_renamed purge",
-    "create snapshot_create": "snapshot_clone snapshot_delete snapshot_restore_and_restart",
+    "create snapshot_create": "snapshot_clone snapshot_delete snapshot_restore_and_restart rollback_with_fault",
     "create snapshot_create power_off": "snapshot_restore",
     "create backup_create": "backup_restore import_disk",
-    "create backup_run": "backup_attach backup_protect backup_restore_disk backup_restore_from_target",
+    "create backup_run": "backup_attach backup_protect backup_restore_disk backup_restore_from_target "
+                         "replacement_with_fault",
     "create backup_run power_off": "backup_replace",
     "create disk_create": "disk_attach leave_disk_out",
 }.items() for name in names.split()}
