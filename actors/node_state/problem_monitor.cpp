@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <span>
 #include <utility>
 
 #include "actors/node_state/status.hpp"
@@ -17,8 +18,10 @@ namespace {
 
 constexpr std::uint64_t search_interval_ns = 950'000'000;  // every fourth tick
 
-static_assert(std::ranges::equal(alert_kinds::all, metrics::info(metrics::label::problem).values,
-                                 {}, &alert_kind::name));
+constexpr auto problem_label = metrics::info(metrics::label::problem);
+static_assert(std::ranges::equal(alert_kinds::all,
+                                 std::span{problem_label.values}.first(problem_label.count), {},
+                                 &alert_kind::name));
 
 std::uint64_t used_cpu_ns() { return time_of(CLOCK_THREAD_CPUTIME_ID); }
 
