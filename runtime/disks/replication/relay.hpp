@@ -321,8 +321,8 @@ class relay {
     std::uint64_t range = 0;
     repair fix;
     node_id target = {};     // unset: the local replica
-    node_id verified = {};   // the other replica, if the verification waits for it; unset: any
-    bool counts = true;      // false if that verification was cancelled
+    node_id verified = {};   // the other replica, if it has to be that one; unset: any
+    bool counts = true;      // with `verified`: the verification waits for it
     std::uint8_t tried = 0;  // bit i: peers_[i] has had no good version
     std::uint32_t job = 0;   // 0: not started
     node_id with = {};       // the other replica, once it has started
@@ -437,9 +437,11 @@ class relay {
   void report_flaws(const peer& p, proposal& to) const;
   [[nodiscard]] bool has_due_repair() const noexcept;
   [[nodiscard]] bool must_save(const peer& p, std::uint64_t range) const noexcept;
+  [[nodiscard]] bool has_known_damage(const peer& p, range_run ranges) const noexcept;
   void add_repair(const pending_repair& r);
   void repair_known_damage();
   void on_local_repair(std::uint64_t range, const peer* source);
+  void pass_repair_on(std::uint64_t range);
   [[nodiscard]] peer* partner_for(const pending_repair& r) const noexcept;
   [[nodiscard]] bool is_repairing() const noexcept;
   [[nodiscard]] bool run_repairs(clock_ms now_ms);

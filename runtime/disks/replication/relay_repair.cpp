@@ -97,19 +97,26 @@ void relay::report_flaws(const peer& p, proposal& to) const {
 
 // --- repairs
 
+bool relay::has_known_damage(const peer& p, range_run ranges) const noexcept {
+  for (auto range = ranges.first; range < ranges.end(); ++range)
+    if (is_recorded_as_damaged(decision_, block_at(range), p.node) ||
+        (p.flaws.damage.contains(range) && !lists(p.flaws.postponed, range)))
+      return true;
+  return false;
+}
+
 bool relay::can_read_from(node_id replica, range_run ranges) const noexcept {
   const auto* const p = find(replica);
   if (p == nullptr || !p->connected) return false;
   // An error is better than data that is known to be wrong.
-  for (auto range = ranges.first; range < ranges.end() && drive_ == drive::works; ++range)
-    if (is_recorded_as_damaged(decision_, block_at(range), replica) ||
-        (p->flaws.damage.contains(range) && !lists(p->flaws.postponed, range)))
-      return false;
+  if (drive_ == drive::works && has_known_damage(*p, ranges)) return false;
   if (p->status == replica_status::mode::mirroring || injected(replication_bug::repairs_from_stale))
     return true;
   // After a crash, it may differ from the replicas that are in sync in unacknowledged writes.
-  if (std::ranges::any_of(peers_,
-                          [this](const auto& one) { return one && gets_all_writes(one->node); }))
+  if (std::ranges::any_of(peers_, [&](const auto& one) {
+        return one && gets_all_writes(one->node) &&
+               (drive_ != drive::works || !has_known_damage(*one, ranges));
+      }))
     return false;
   return p->has_old_writes && p->ranges.missed.lacks(ranges) == ranges.count &&
          p->ranges.todo.lacks(ranges) == ranges.count && !is_copying(replica, ranges);
@@ -215,6 +222,18 @@ void relay::on_local_repair(std::uint64_t range, const peer* source) {
   }
 }
 
+/// Repairs the replicas that were sent the damage while no good version was within reach.
+void relay::pass_repair_on(std::uint64_t range) {
+  for (const auto& p : peers_)
+    if (p && gets_all_writes(p->node) && has_known_damage(*p, {range, 1}) &&
+        repairs_.size() < repairs_max)
+      repairs_.push_back({.range = range,
+                          .fix = {any_content},
+                          .target = p->node,
+                          .verified = p->node,
+                          .counts = false});
+}
+
 void relay::repaired(std::uint32_t number, bool is_done, std::uint64_t now_ms) {
   if (!is_repairing() || repairs_.front().job != number) return;
   auto r = repairs_.front();
@@ -224,6 +243,7 @@ void relay::repaired(std::uint32_t number, bool is_done, std::uint64_t now_ms) {
   if (is_connected) --p->outstanding;
   if (is_connected && is_done) p->failures = 0;
   if (is_done && !r.target) on_local_repair(r.range, p);
+  if (is_done && !r.verified && p != nullptr && !gets_all_writes(p->node)) pass_repair_on(r.range);
   if (is_done && p != nullptr && !r.verified && r.fix.intact == 0 && decision_.replicas.size() > 2)
     p->is_unreported_source = true;
   if (is_done && r.verified && r.counts) {

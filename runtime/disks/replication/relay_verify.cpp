@@ -59,7 +59,8 @@ void relay::reset_verification() {
 void relay::cancel_scan() {
   scan_.reset();
   for (auto& one : verify_reads_) one.counts = false;
-  std::erase_if(repairs_, [](const pending_repair& r) { return r.verified && r.job == 0; });
+  std::erase_if(repairs_,
+                [](const pending_repair& r) { return r.verified && r.counts && r.job == 0; });
   for (auto& one : repairs_) one.counts = false;
 }
 
@@ -76,8 +77,14 @@ bool relay::prepare_scan() {
       (scan_ && scan_->done))
     return false;
   std::vector<node_id> mirroring;
-  for (const auto& p : peers_)
-    if (p && gets_all_writes(p->node)) mirroring.push_back(p->node);
+  for (const auto& p : peers_) {
+    if (!p || !gets_all_writes(p->node)) continue;
+    // Until the cluster has recorded the damage that it was sent, that would count as a good
+    // version.
+    if (!p->flaws.damage.empty() && recorded_replica(p->node)->state != replica_state::in_sync)
+      return false;
+    mirroring.push_back(p->node);
+  }
   if (scan_ && scan_->others != mirroring) cancel_scan();
   if (!scan_ && (!mirroring.empty() || decision_.may_be_alone))
     scan_ = std::make_unique<scan>(settings_.self, std::move(mirroring), settings_.ranges);

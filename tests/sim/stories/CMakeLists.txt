@@ -10,6 +10,10 @@ blixard_add_test(stories_of_moves_in_place COMMAND blixard-stories --moves 2 --e
 string(JOIN ", " absent_replica "2x3 stopped verified" "n2 gets a new drive a" "n1 is away"
   "disk set data --size 4194304" "vm set v --replicas 1" "rot on n3")
 blixard_add_test(stories_absent_replica COMMAND blixard-stories --replay ${absent_replica})
+blixard_add_test(stories_returning_replica COMMAND blixard-stories
+  --replay "1x2 running, step 0 of a live move, n2 is away, a bad sector on n1")
+blixard_add_test(stories_returning_replica_of_two_disks COMMAND blixard-stories
+  --replay "2x2 running, step 0 of a live move, n3 is away, a bad sector on n1")
 
 if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   foreach(replicas 1 2 3)
