@@ -54,6 +54,15 @@ struct dated {
           std::chrono::day{date % 100}};
 }
 
+/// Returns the date by which a run deletes: its own, less the days that only one clock has seen.
+[[nodiscard]] inline std::uint32_t retention_date_of(const pb::Run& run) noexcept {
+  if (run.held_days() == 0) return run.date();
+  const std::chrono::year_month_day day{std::chrono::sys_days{day_of(run.date())} -
+                                        std::chrono::days{run.held_days()}};
+  return static_cast<std::uint32_t>(int{day.year()}) * 10000 + unsigned{day.month()} * 100 +
+         unsigned{day.day()};
+}
+
 /// Applies the rules to a sequence of backups, which must be passed from newest to oldest.
 class retention_filter {
  public:

@@ -26,6 +26,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/placement/live_move.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/clock.hpp"
 #include "runtime/state/rules/cluster/event_record.hpp"
 #include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/cluster/setting_changes.hpp"
@@ -50,9 +51,6 @@ applied_result& applied_result::operator=(applied_result&&) noexcept = default;
 
 namespace {
 
-// The latest time that a command may carry (the year 287396), so that sums of times cannot
-// overflow.
-constexpr std::int64_t time_max_ms = std::int64_t{1} << 53U;
 // The heap is tidied once per this many entries (os/heap.hpp). The snapshot thread frees little
 // memory in between.
 constexpr std::uint64_t entries_per_heap_tidy = 16;
@@ -203,7 +201,7 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
   if (client.size() > limits::client_name_max_bytes)
     return refuse(answer, errc::invalid_argument, "the client's name is longer than 255 bytes");
   if (seq == 0) return refuse(answer, errc::invalid_argument, "a client's sequence starts at 1");
-  const auto command = level() == 0 ? 0 : fingerprint(e.data.text());
+  const auto command = level() == 0 ? 0 : fingerprint(e.data.text(), level() >= one_clock_level);
   const auto known = sessions.look_up(client, seq, command, caller);
   switch (known.what) {
     case session_table::verdict::fresh:
@@ -245,6 +243,8 @@ void machine::tables::execute(const entry& e, applied_result& out) {
     return;
   }
   if (level() < permissions_level) scratch.clear_who();
+  if (level() >= one_clock_level && scratch.clock().epoch() != 0)
+    scratch.set_time_ms(advance_clock(*this, scratch.clock()));
   // This precedes the session, so that a command which an old node has passed on can be retried.
   if (level() >= callers_level && is_nameless(scratch.who()) && !is_about_keys(scratch))
     return refuse(*out.answer, errc::unavailable, "the command has no caller, and was not applied",

@@ -426,7 +426,8 @@ class backup_run {
       dates.push_back({one.date(), std::ssize(dates), one.asked(),
                        is_suspect(one) || one.damaged() || has_found_damage_in(work_.test, one)});
     std::vector<pb::StoredBackup> out;
-    for (const auto i : backups_to_expire(dates, rules, run_.date())) out.push_back(own[i]);
+    for (const auto i : backups_to_expire(dates, rules, retention_date_of(run_)))
+      out.push_back(own[i]);
     return out;
   }
 

@@ -199,7 +199,7 @@ subject subject_of(frame_kind kind, const slice& body) noexcept {
   reader r{body.text()};
   for (int fields = 0; r.more(); ++fields) {
     const auto t = r.next_tag();
-    if (t >> 3U == who) return subject::forged;
+    if (t >> 3U == who || (!reads && t >> 3U == c::kClockFieldNumber)) return subject::forged;
     if (t >> 3U == 0 || fields == fields_max) return subject::unreadable;
     if (t >> 3U >= first_operation) {
       operation = t >> 3U;

@@ -576,9 +576,10 @@ hash128 fleet::sum_from_scratch() const {
 }
 
 std::vector<const rule_set*> fleet::rule_sets() {
-  return {&vm_rules(),     &vm_set_rules(), &report_rules(), &node_rules(),    &file_rules(),
-          &survey_rules(), &link_rules(),   &disk_rules(),   &replica_rules(), &cluster_rules(),
-          &verify_rules(), &job_rules(),    &pool_rules(),   &stack_rules(),   &power_off_rules()};
+  return {&vm_rules(),      &vm_set_rules(),  &report_rules(),    &node_rules(),
+          &file_rules(),    &survey_rules(),  &link_rules(),      &disk_rules(),
+          &replica_rules(), &cluster_rules(), &verify_rules(),    &job_rules(),
+          &pool_rules(),    &stack_rules(),   &power_off_rules(), &clock_rules()};
 }
 
 }  // namespace blixard::state

@@ -309,6 +309,7 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
       return {.about = {"node", {}, {}, c.checked_drain().drain().node()}};
     case cmd::kWorkflowStart:
       return workflow_summary(c.workflow_start());
+    case cmd::kClockConfirm:
     case cmd::kMaintenanceStart:
     case cmd::kPowerOn:
     case cmd::kPowerOff:

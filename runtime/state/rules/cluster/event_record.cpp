@@ -12,6 +12,7 @@
 #include "messages/domain/levels.hpp"
 #include "runtime/describe/events.hpp"
 #include "runtime/state/core/reasons.hpp"
+#include "runtime/state/rules/cluster/clock.hpp"
 #include "runtime/state/rules/cluster/command_events.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 
@@ -258,7 +259,6 @@ void write_events(machine::tables& t, std::uint32_t error) {
 }
 
 void begin_change(machine::tables& t, const pb::ConfChange& change) {
-  constexpr std::int64_t time_max_ms = std::int64_t{1} << 53U;
   if (t.level() < events_level) return;
   pb::NodeAddress context;
   if (!context.ParseFromString(change.context())) context.Clear();

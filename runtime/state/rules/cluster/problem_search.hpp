@@ -1,8 +1,8 @@
 // The search behind find_problems() (INTERNAL). node_problems.cpp checks the hosts,
-// link_problems.cpp their links, disk_problems.cpp and damage_problems.cpp the disks,
-// restore_problems.cpp what a restored cluster lacks, policy_problems.cpp the policies,
-// standby_problems.cpp the copies, task_problems.cpp the workflows, and problems.cpp everything
-// else.
+// link_problems.cpp their links, clock_problems.cpp their clocks, disk_problems.cpp and
+// damage_problems.cpp the disks, restore_problems.cpp what a restored cluster lacks,
+// policy_problems.cpp the policies, standby_problems.cpp the copies, task_problems.cpp the
+// workflows, and problems.cpp everything else.
 #pragma once
 
 #include <cstdint>
@@ -92,6 +92,8 @@ class problem_search {
   [[nodiscard]] bool has_link_fault(const pb::Node& node) const;
   void check_node(const pb::Node& node, const node_observation& seen);
   void check_drive(const pb::Node& node, const drive_status& drive);
+  void check_clock(const pb::Node& node, std::int64_t error_ms);
+  void check_held_deletions();
   void check_purges(const pb::Node& node);
   void check_host(const pb::Node& node, const best_host& best);
   void check_bridges(const pb::Node& node);

@@ -92,6 +92,7 @@ problem_input::problem_input(const machine::tables& t, node_knowledge k)
       policies(std::get<policy_table>(t.all)),
       targets(std::get<target_table>(t.all)),
       images(std::get<image_table>(t.all)),
+      trash(std::get<trash_table>(t.all)),
       networks(std::get<network_table>(t.all)),
       rules(std::get<rule_table>(t.all)),
       services(std::get<service_table>(t.all)),

@@ -59,6 +59,7 @@ struct problem_input {
   policy_table policies;
   target_table targets;
   image_table images;
+  trash_table trash;
   network_table networks;
   rule_table rules;
   service_table services;

@@ -24,6 +24,7 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/clock.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/images.hpp"
@@ -312,7 +313,7 @@ class run_ending : command_context {
       dates.push_back({one->source().date(), std::ssize(dates), one->source().asked(),
                        is_suspect(one->source()) || is_damaged(*one)});
     const auto expired = level() >= damage_level
-                             ? backups_to_expire(dates, run_.keep(), run_.date())
+                             ? backups_to_expire(dates, run_.keep(), retention_date_of(run_))
                              : to_expire(dates, run_.keep(), run_.date());
     for (const std::size_t index : expired) expire_snapshot(own[index]->name());
   }
@@ -499,6 +500,7 @@ void begin_run(const command_context& w, const pb::RunBegin& request, pb::Answer
                    : request.today());
   run.set_attempt(next.is_owed ? row->attempts() + 1 : 1);
   run.set_since_ms(w.time_ms);
+  run.set_held_days(held_days(clock_of(w.tables)));
   run.set_url(policy.url());
   *run.mutable_keep() = w.level() >= safe_backups_level ? keep_rules_of(policy) : policy.keep();
   run.set_upload_kib(policy.upload_kib());

@@ -509,6 +509,8 @@ void expire_kept_state(const command_context& w, const pb::TrashExpire& request,
   if (image == nullptr || image->created_index() != request.snapshot() ||
       !image->source().has_kept())
     return refuse(answer, errc::not_found, "no rollback has kept that snapshot");
+  if (!image->source().kept().is_superseded() && w.time_ms < expiry_ms_of(*image))
+    return refuse(answer, errc::invalid_state, "the snapshot has not expired");
   if (is_only_source_of_a_disk(w.tables, *image))
     return refuse(answer, errc::invalid_state, "a disk has yet to be created from the snapshot");
   delete_kept_state(w, pb::Image{*image});

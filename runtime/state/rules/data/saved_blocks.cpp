@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "messages/domain/idle_disks.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/saved_blocks.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -60,16 +61,19 @@ void record_saved_blocks(const command_context& w, pb::Disk& disk, const pb::Cop
   const auto sets_before = count(false);
   const bool was_full = count(true) != 0;
   const auto is_outdated = [&](const pb::SavedBlocks& one) {
+    const auto since_ms = one.reported_ms() != 0 ? one.reported_ms() : one.time_ms();
     return one.node() == report.node() ||
            (replica_on(disk.copies(), node_id{one.node()}) == nullptr &&
-            w.time_ms - one.time_ms() > saved_blocks_expire_ms);
+            w.time_ms - since_ms > saved_blocks_expire_ms);
   };
   all.erase(std::remove_if(all.begin(), all.end(), is_outdated), all.end());
   std::uint64_t blocks = 0;
   std::uint64_t unsaved = 0;
   for (const auto& one : report.saved()) {
     if (all.size() >= listed_sets_max) all.erase(all.begin());
-    (*all.Add() = one).set_node(report.node());
+    auto& added = *all.Add() = one;
+    added.set_node(report.node());
+    if (w.level() >= one_clock_level) added.set_reported_ms(w.time_ms);
     (one.unsaved() != 0 ? unsaved : blocks) = one.blocks() + one.unsaved();
   }
   const auto emit = [&](reason::Code code, std::uint64_t n) {

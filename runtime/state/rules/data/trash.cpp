@@ -249,8 +249,9 @@ void expire(const command_context& w, const pb::TrashExpire& request, pb::Answer
   const auto* deleted = trash_of(w).find(request.key());
   if (deleted == nullptr) return refuse(answer, errc::not_found, "the VM is not in the trash");
   const auto until_ms = kept_until_ms(*deleted);
-  // The leader measures the retention time on its monotonic clock (housekeeping_controller.hpp).
-  const bool is_early = w.level() < clock_steps_level && w.time_ms < until_ms;
+  // At the levels in between, the leader measured the retention time on its monotonic clock.
+  const bool is_early =
+      (w.level() < clock_steps_level || w.level() >= one_clock_level) && w.time_ms < until_ms;
   if (until_ms == 0 || (request.room() == 0 && is_early))
     return refuse(answer, errc::invalid_state,
                   "the VM's retention time in the trash has not expired");

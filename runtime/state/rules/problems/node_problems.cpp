@@ -66,6 +66,7 @@ void problem_search::check_cluster() {
     check_node(*n.info, observed);
   });
   check_links(members);
+  check_held_deletions();
   if (members == 2 && voters == 2)
     add(alert_kinds::two_voters, "two-voters", {},
         {"the cluster has two voters, so all VMs freeze if either node or the link between them "
@@ -110,6 +111,7 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
   const auto state = condition_of(node, seen);
   const auto& drive = seen.host.drive;
   check_drive(node, drive);
+  check_clock(node, seen.host.clock_error_ms);
   // A node that still reports its slow drive is reachable, even if Raft's answers wait for a sync.
   const bool is_silent = state == condition::unreachable && !drive.is_slow();
   const auto rebuild = seen.witness ? "" : rebuild_text(node);

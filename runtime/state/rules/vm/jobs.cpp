@@ -89,6 +89,8 @@ void expire_vm(const command_context& w, const pb::VmExpire& request, pb::Answer
       request.since_index() != 0 && request.since_index() == vm->lifetime().since_index();
   if (!is_current_ttl && !injected(bug::old_limit_counts))
     return refuse(answer, errc::conflict, "the VM's TTL has changed");
+  if (w.level() >= one_clock_level && w.time_ms < vm->lifetime().ends_ms() && is_current_ttl)
+    return refuse(answer, errc::invalid_state, "the VM's TTL has not expired");
   if (vm->workflow() != 0) return refuse(answer, errc::conflict, "the VM is locked by a task");
   answer.mutable_done();
   if (vm->desired() == pb::DESIRED_DELETED) return;

@@ -4,8 +4,8 @@
 //   --on-exit delete  the node reports that it exited ───┴─► same as `vm delete --now`
 //
 // Both triggers are log entries, and so is a `vm set` that removes the job settings, so every
-// member applies them in the same order. Applying an entry never reads a clock. The leader decides
-// when a TTL has expired (runtime/consensus/controllers/expiry_controller.hpp), and its entry
+// member applies them in the same order. Applying an entry never reads a clock. The leader proposes
+// the expiry of a TTL (runtime/consensus/controllers/expiry_controller.hpp), and its entry
 // identifies the TTL by the log index at which it was set.
 //
 // Only `vm create` and `vm set` make a VM a job. A VM that is restored from a backup, from the

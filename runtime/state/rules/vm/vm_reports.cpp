@@ -174,7 +174,8 @@ void vm_report_applier::note_outages(pb::Vm& vm, const pb::VmReport::One& one) c
   if (level() < problems_level) return;
   // A freeze is reported for as long as the run lasts, and may be part of a recorded outage.
   const auto frozen_ms = std::min(one.frozen_since_ms(), std::int64_t{1} << 53U);
-  if (frozen_ms > vm.outage().until_ms()) {
+  const bool is_ahead = level() >= one_clock_level && frozen_ms > time_ms;  // a wrong host clock
+  if (frozen_ms > vm.outage().until_ms() && !is_ahead) {
     begin_outage(vm, now(), make_reason(reason::WAS_FROZEN), frozen_ms);
     if (vm.outage().since_ms() == frozen_ms)
       end_outage(vm, now(),
