@@ -19,6 +19,7 @@
 #include "runtime/base/os/atomic_value.hpp"
 #include "runtime/base/os/status_page.hpp"
 #include "runtime/consensus/member/host_reports.hpp"
+#include "runtime/consensus/member/running_clock.hpp"
 #include "runtime/consensus/raft/types.hpp"
 #include "runtime/consensus/storage/free_space.hpp"
 #include "runtime/net/io/address.hpp"
@@ -82,6 +83,7 @@ struct raft_view {
   std::vector<raft::peer_status> peers;
   consensus::host_reports hosts = {};
   drive_status drive = {};  // this node's
+  consensus::clock_view clock = {};
 };
 
 /// The transport's view of the connections to peers. The router replaces the whole value.
@@ -139,6 +141,8 @@ struct shared_info {
   std::atomic<std::uint64_t> registered_disk{0};
   /// When this node's lease expires (CLOCK_BOOTTIME); 0 if it has no lease. Writer: lease actor.
   std::atomic<std::uint64_t> lease_ends_ns{0};
+  /// The running clock of the last lease grant; null until there is one. Writer: lease actor.
+  atomic_value<consensus::running_clock> clock;
   /// The cluster's feature level (runtime/state/core/level.hpp). Writer: node-state.
   std::atomic<std::uint32_t> level{limits::level};
   /// The limit for image copies in bytes per second, or 0. Writer: node-state.

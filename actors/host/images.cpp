@@ -163,7 +163,7 @@ void image_manager::schedule_verification(std::uint64_t now_ns) {
   proposed_[send_request(frame_kind::local, to_slice(q))] = [this](const pb::Answer& a) {
     if (a.error() != 0) return;
     store_.verify_due_files(std::chrono::seconds{a.status().settings().verify_every_seconds()},
-                            std::chrono::seconds{unix_time_ms() / 1000});
+                            std::chrono::seconds{host_time_ms() / 1000});
   };
 }
 

@@ -6,6 +6,7 @@
 #include "actors/watchdog.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/host_clock.hpp"
 #include "runtime/consensus/member/lease_codec.hpp"
 
 namespace blixard::actors {
@@ -61,6 +62,7 @@ void lease_keeper::tick() {
 
 host_report lease_keeper::report(std::uint64_t now_ns) const {
   host_report out;
+  out.clock = read_host_clock();
   if (const auto view = info_.links.load()) out.paths = view->paths;
   out.paths.is_unsteady = out.paths.is_unsteady || contact_.is_unsteady(now_ns);
   if (const auto raft = info_.raft.load()) {
@@ -83,6 +85,9 @@ void lease_keeper::granted(const lease_granted& g) {
   pb::LeaseGrant grant;
   if (!parse(grant, g.frame->body())) return;
   contact_.answered(vm::boottime_ns());
+  if (grant.clock().epoch() != 0 && g.from == info_.flags->leader())
+    info_.clock.store(std::make_shared<const consensus::running_clock>(
+        consensus::running_clock::of(grant.clock(), boottime_ms())));
   if (!grant.registered()) return;
   const auto lease_ns = grant.duration_ms() * 1'000'000;
   const auto until =

@@ -15,11 +15,15 @@
 #include "runtime/base/config/config.hpp"
 #include "runtime/base/os/heap.hpp"
 #include "runtime/base/os/home.hpp"
+#include "runtime/base/os/host_clock.hpp"
+#include "runtime/disks/io/damage_monitor.hpp"
+#include "runtime/disks/io/detached_replicator.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/net/io/loop.hpp"
 #include "runtime/network/host/host_network.hpp"
 #include "runtime/network/host/own_addresses.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/rules/cluster/clock.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/data/backup_view.hpp"
@@ -226,7 +230,24 @@ void node_state::publish_backups() {
   }
 }
 
+/// Until it knows the running clock, the node uses its host's. That never takes it back behind the
+/// saved time, which would revive expired tokens.
+void node_state::publish_time() {
+  const auto& saved = state::clock_of(machine_.contents());
+  const auto raft = info_.raft.load();
+  const auto granted = info_.clock.load();
+  auto at_boot_ms = raft ? raft->clock.running.time_at_boot_ms(saved) : std::nullopt;
+  if (!at_boot_ms && granted) at_boot_ms = granted->time_at_boot_ms(saved);
+  if (at_boot_ms && info_.detached != nullptr)
+    info_.detached->monitor().set_time(
+        {*at_boot_ms + boottime_ms() - saved.shifted_ms(), state::held_ms(saved)});
+  if (!at_boot_ms && host_time_ms() < state::saved_time_ms(saved))
+    at_boot_ms = state::saved_time_ms(saved) - boottime_ms();
+  cluster_time_at_boot_ms.store(at_boot_ms.value_or(0), std::memory_order_relaxed);
+}
+
 void node_state::publish_permissions() {
+  publish_time();  // a step of the time moves the tokens' expiry
   permissions_stamp_ = machine_.permissions_stamp();
   info_.permissions.store(
       std::make_shared<const state::permissions_view>(machine_.for_authenticator()));
@@ -261,6 +282,7 @@ void node_state::publish() {
 
 void node_state::tick() {
   publish();
+  publish_time();
   publish_registered_disk();
   if (auto newer = info_.description.load()) replica_.registration().describe(std::move(newer));
   sync_backup_runs(machine_, info_, targets_stamp_);
@@ -286,9 +308,11 @@ void node_state::tick() {
   event_log_.tick(machine_, published_.initialized != 0, leads);
   if (leads) publish_service_addresses(machine_, info_);
   const auto witnesses = leads ? up_to_date_witnesses(info_) : std::vector<std::uint64_t>{};
-  controllers_.tick({info_.flags->leader(), leads, info_.witness, witnesses,
-                     current_node_view(info_), reader_.watch_problems()},
-                    now);
+  const auto raft = info_.raft.load();
+  controllers_.tick(
+      {info_.flags->leader(), leads, info_.witness, witnesses, current_node_view(info_),
+       reader_.watch_problems(), raft ? raft->clock : consensus::clock_view{}},
+      now);
   info_.image_bandwidth.store(controllers_.image_bandwidth_of(info_.self),
                               std::memory_order_relaxed);
 }

@@ -75,6 +75,7 @@ class node_state final : public hosted<state_actor::base>,
   void add_members(pb::Answer& answer) const;
   void update_level();
   void publish();
+  void publish_time();
   void publish_permissions();
   void publish_backups();
   void end_of_turn() noexcept override { reader_.end_turn(); }

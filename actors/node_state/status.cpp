@@ -60,6 +60,8 @@ state::node_observation view_of(const raft_view& view, const link_view* links, n
   out.disk_full = is_self && view.disk_full;
   out.host = view.hosts.of(id);
   if (is_self) out.host.drive = view.drive;
+  if (const auto wrong = view.clock.errors_ms.find(id); wrong != view.clock.errors_ms.end())
+    out.host.clock_error_ms = wrong->second;
   return out;
 }
 

@@ -10,6 +10,7 @@
 #include "actors/watchdog.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/host_clock.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/consensus/member/lease_codec.hpp"
 #include "runtime/consensus/storage/snapshots.hpp"
@@ -132,7 +133,16 @@ std::uint64_t raft_driver::boottime_ns() const {
   return loop_ != nullptr ? net::boottime_ns() : now_ns();
 }
 
+std::int64_t raft_driver::uptime_ms() const { return boottime_ms(); }
+
 std::int64_t raft_driver::unix_ms() const { return unix_time_ms(); }
+
+clock_report raft_driver::host_clock() const { return read_host_clock(); }
+
+consensus::running_clock raft_driver::known_clock() const {
+  const auto known = info_.clock.load();
+  return known ? *known : consensus::running_clock{};
+}
 
 void raft_driver::flush_soon() {
   if (!std::exchange(flush_scheduled_, true)) send(this, flush_atom::value);
@@ -167,6 +177,7 @@ void raft_driver::grant(const consensus::lease_request& asked, std::uint64_t lea
   g.set_sent_ns(asked.sent_ns);
   g.set_registered(lease_ns != 0);
   g.set_duration_ms(lease_ns / 1'000'000);
+  *g.mutable_clock() = member_.clock().running.stamp(uptime_ms());
   auto frame = frame::make(
       {.kind = frame_kind::lease_grant, .cls = priority::high, .target = asked.node}, to_slice(g));
   if (asked.node == info_.self)
@@ -320,7 +331,9 @@ void raft_driver::log(member_event what, node_id who, std::uint64_t a, std::uint
     spdlog::info("node {} has caught up: it becomes a voter", who.value());
   if (what == member_event::demoted)
     spdlog::info("node {} becomes a learner: other nodes vote instead", who.value());
-  if (what == member_event::hands_over)
+  if (what == member_event::hands_over && a == 0)
+    spdlog::warn("handing leadership to node {}, because this host's clock is wrong", who.value());
+  if (what == member_event::hands_over && a != 0)
     spdlog::warn("handing leadership to node {}, because this node cannot reach node {}",
                  who.value(), a);
   if (what == member_event::node_down)
@@ -383,6 +396,7 @@ void raft_driver::view_changed() {
   view->disk_full = member_.disk_full();
   view->drive = member_.drive();
   view->hosts = member_.hosts();
+  view->clock = member_.clock();
   view->lease_reads = lease_reads_;
   update_member_metrics(view->conf);
   if (core.is_leader()) {

@@ -48,7 +48,10 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   // consensus::member_environment
   [[nodiscard]] std::uint64_t now_ns() const override;
   [[nodiscard]] std::uint64_t boottime_ns() const override;
+  [[nodiscard]] std::int64_t uptime_ms() const override;
   [[nodiscard]] std::int64_t unix_ms() const override;
+  [[nodiscard]] clock_report host_clock() const override;
+  [[nodiscard]] consensus::running_clock known_clock() const override;
   void flush_soon() override;
   void persist(persist_request&& request) override;
   void compact(log_index through) override { send(to_.wal, compact_request{through}); }

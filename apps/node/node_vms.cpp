@@ -21,7 +21,7 @@ std::int64_t off_since_ms(const std::string& lease_path) {
   struct stat lease {};
   if (::stat(lease_path.c_str(), &lease) != 0) return 0;
   const auto renewed_ms = std::int64_t{lease.st_mtim.tv_sec} * 1000;
-  return unix_time_ms() - renewed_ms > off_min_ms ? renewed_ms : 0;
+  return host_time_ms() - renewed_ms > off_min_ms ? renewed_ms : 0;
 }
 
 vm::supervisor_options vm_options(const node_config& config, const actors::links& links) {

@@ -272,7 +272,7 @@ void store::clear_unfinished(
 }
 
 void store::tidy(std::int64_t older_than_s) const {
-  const auto now = unix_time_ms() / 1000;
+  const auto now = host_time_ms() / 1000;
   const auto is_duplicate = [this](const fs::path& path, const std::string& hash) {
     std::error_code unknown;
     return path.parent_path() != directory_ && !fs::equivalent(path, path_of(hash), unknown) &&

@@ -252,7 +252,7 @@ void image_store::was_read(const pb::FileRead& wanted) {
   if (::stat(path.c_str(), &info) != 0) return;
   if (wanted.offset() >= static_cast<std::uint64_t>(info.st_size))
     store_.remove(wanted.hash());
-  else if (unix_time_ms() / 1000 - info.st_mtime > touch_interval_s)
+  else if (host_time_ms() / 1000 - info.st_mtime > touch_interval_s)
     store_.touch_backups();  // the client is still reading
 }
 

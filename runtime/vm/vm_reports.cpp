@@ -1,14 +1,24 @@
 #include "runtime/vm/vm_reports.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/unix_time.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/vm/qemu/qemu_capabilities.hpp"
 
 namespace blixard::vm {
 namespace {
+
+/// Converts a time by the host's clock; 0 stays. The correction is in whole minutes, so that a
+/// repeated report has the same time.
+std::int64_t in_cluster_time(std::int64_t host_ms) {
+  const std::chrono::milliseconds behind{unix_time_ms() - host_time_ms()};
+  return host_ms == 0 ? 0
+                      : host_ms + std::chrono::round<std::chrono::minutes>(behind).count() * 60'000;
+}
 
 pb::Phase phase_of(condition c, bool wants_up, bool deleting) {
   switch (c) {
@@ -125,10 +135,11 @@ pb::VmReport_One vm_reports::build_report() const {
   suspension_.add_status(r);
   job_.add_status(r);
   work_files_.add_status(r);
-  if (!was_reported_running_) r.set_off_since_ms(vm_.environment.options().off_since_ms);
+  if (!was_reported_running_)
+    r.set_off_since_ms(in_cluster_time(vm_.environment.options().off_since_ms));
   if (!vm_.is_alive()) return r;
   r.set_pid(vm_.state.pid);
-  if (!vm_.state.frozen) r.set_frozen_since_ms(vm_.state.frozen_since_ms);
+  if (!vm_.state.frozen) r.set_frozen_since_ms(in_cluster_time(vm_.state.frozen_since_ms));
   if (!vm_.state.frozen) r.set_frozen_for_ms(vm_.state.frozen_for_ms);
   // Until the VM has a process, the plan may be empty or belong to the previous run.
   if (backend == backend_kind::qemu && vm_.state.pid != 0)

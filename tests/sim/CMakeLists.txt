@@ -23,6 +23,8 @@ function(blixard_sim_test name quick all)
   endif()
 endfunction()
 blixard_sim_test(sim_smoke 40 200 blixard-sim --ops 500)
+set(clock_faults --fault wrong_clock=0.02 --fault jobs=0.03 --fault policies=0.25 --fault rights=0 --fault tasks=0)
+blixard_sim_test(sim_clocks 8 2000 blixard-sim ${clock_faults})
 blixard_sim_test(sim_lasting 10 100 blixard-sim --lasting)
 # Each check of these runs must find a bug in the driver. NAME:SEED:CHECK gives the first seed to try.
 foreach(bug "election_ignores_syncs:40:leadership settles" "lease_waits_for_drive:1:VMs keep running"
@@ -82,7 +84,9 @@ if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   set(policy_bugs two_runs_of_a_vm old_attempt_counts run_outlives_its_node date_due_twice
     lost_run_is_done cover_outlives_label backup_of_old_replica)
   set(memory_bugs memory_used_twice discard_keeps_memory)
-  set(job_bugs expires_by_calendar old_limit_counts)
+  set(job_bugs old_limit_counts)
+  set(clock_bugs expires_by_calendar stamped_by_proposer leader_trusts_its_clock schedule_never_rewinds
+    hands_over_to_any_clock)
   # Each bug must be found within 6,000 seeds. The rarest needs about 2,000 (see README.md), but any change to the
   # messages between nodes redistributes the faults. A seed runs 200 operations; NAME:OPS sets another number. Bugs that
   # only show in a rare situation get --fault options that make the situation common.
@@ -101,7 +105,7 @@ if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
       disk_binds_nobody lost_disk_comes_back moved_peer_unheard absent_know_all task_begun_twice image_without_task
       drain_ends_early drain_without_bound drain_asks_once placed_by_id capacity_given_twice trash_keeps_nothing
       trash_outlives_files gone_too_early
-      ${recovery_bugs} ${access_bugs} ${policy_bugs} ${memory_bugs} ${job_bugs})
+      ${recovery_bugs} ${access_bugs} ${policy_bugs} ${memory_bugs} ${job_bugs} ${clock_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})
     set(ops 200)
@@ -125,6 +129,8 @@ if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
       set(more --fault suspends=0.4)  # suspended VMs
     elseif(name IN_LIST job_bugs)
       set(more --fault jobs=0.1)  # jobs
+    elseif(name IN_LIST clock_bugs)
+      set(more ${clock_faults})
     elseif(name STREQUAL gone_too_early)
       set(more --fault hardware=0.3)  # host devices
     elseif(name STREQUAL vote_by_one_side)

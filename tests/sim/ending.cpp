@@ -76,6 +76,7 @@ void world::end() {
     if (now_ > until + 30 * timeout)
       throw failure("backups make progress", "no scheduled backup succeeds" + describe_nodes());
   }
+  if (all_catch_up) expect_settled_time();
   check_failover_forecast();
 }
 

@@ -32,7 +32,7 @@ void world::nemesis() {
     if (dice_.chance(probability(f))) strike(f);
   for (const auto f :
        {fault::planned_stop, fault::old_copy, fault::all_copies, fault::recover, fault::restore,
-        fault::moved, fault::all_moved, fault::update, fault::failover})
+        fault::moved, fault::all_moved, fault::update, fault::failover, fault::wrong_clock})
     if (probability(f) != 0 && dice_.chance(probability(f))) strike(f);
   if (comeback_.now != comeback::stage::none) advance_comeback();
   for (auto& [id, m] : members_)
@@ -130,6 +130,8 @@ void world::strike(fault f) {
       return hit_disk(*m, f);
     case fault::clock_jump:
       return jump_clock(*m);
+    case fault::wrong_clock:
+      return step_wall_clock();
     case fault::crash:
     case fault::kill:
       // Every second kill is a clean exit, in which the log thread flushes its hints.

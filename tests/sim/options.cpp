@@ -65,7 +65,8 @@ constexpr std::array<fault_default, fault_count> fault_defaults{{{"loss", 20'000
                                                                  {"policies", 0},
                                                                  {"suspends", 0},
                                                                  {"jobs", 0},
-                                                                 {"hardware", 0}}};
+                                                                 {"hardware", 0},
+                                                                 {"wrong_clock", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",
@@ -302,6 +303,10 @@ std::array<ppm, fault_count> draw_probabilities(const options& o) {
   } else if (o.seed % 16 == 2) {
     const auto at = static_cast<std::size_t>(fault::jobs);
     out[at] = o.fixed[at].value_or(30'000);
+  }
+  if (o.seed % 32 == 18 || o.seed % 32 == 20) {  // half of those with jobs or policies
+    const auto at = static_cast<std::size_t>(fault::wrong_clock);
+    out[at] = o.fixed[at].value_or(20'000);
   }
   if (o.seed % 16 == 6) {
     const auto at = static_cast<std::size_t>(fault::permissions);

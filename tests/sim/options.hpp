@@ -75,8 +75,9 @@ enum class fault : std::uint8_t {
   suspends,     // a VM's owner suspends, resumes, stops or starts it (per 10 ticks)
   jobs,         // a job's owner changes its --ttl or --on-exit (per node and 10 ticks)
   hardware,     // the owner operates on a VM with UEFI, a TPM or devices (per VM and 5 ticks)
+  wrong_clock,  // a host's wall clock steps by minutes to years, or is corrected
 };
-inline constexpr std::size_t fault_count = 54;
+inline constexpr std::size_t fault_count = 55;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs that are injected into the simulator's own driver. Those in product code are listed in

@@ -8,6 +8,7 @@
 #include "runtime/state/core/inventory.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/tables/command_view.hpp"
+#include "tests/sim/models/clock_model.hpp"
 #include "tests/sim/models/events_model.hpp"
 #include "tests/sim/models/permissions_model.hpp"
 #include "tests/sim/models/policy_model.hpp"
@@ -55,6 +56,8 @@ void world::applied(const site& where, const entry& e, const pb::Answer& answer,
   if (tasks_ && where.generation == 0) tasks_->applied(e, answer, after);
   if (settings_.policy_checks && where.generation == 0)
     settings_.policy_checks->applied(e, answer, after);
+  if (settings_.clock_checks && where.generation == 0)
+    settings_.clock_checks->applied(e, answer, after);
   if (!permissions_ || where.generation != 0) return;
   permissions_->model.applied(e, answer, after);
   permissions_->events.applied(e, answer, after);

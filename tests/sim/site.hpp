@@ -131,6 +131,8 @@ struct site {
   durable_log durable;
   std::map<std::uint32_t, durable_log> former;  // by generation
   local_clock clock;
+  std::int64_t wall_error_ms = 0;  // how far the wall clock is ahead
+  bool has_ntp = false;
   std::uint64_t lease_end = 0;  // the lease page that the guards watch; local time
   std::uint64_t lease_incarnation = 0;
   std::set<std::uint64_t> running;  // VMs that may run until lease_end
@@ -234,6 +236,8 @@ struct settings {
   std::shared_ptr<class policy_model> policy_checks;  // null if this seed has no policies
   ppm suspends = 0;                                   // driver_suspends.cpp
   ppm jobs = 0;                                       // driver_jobs.cpp
+
+  std::shared_ptr<class clock_model> clock_checks;  // null if the hosts have no wall clocks
 
   ppm hardware = 0;  // driver_hardware.cpp
   /// null if this seed has no special hardware

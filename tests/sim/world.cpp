@@ -6,6 +6,7 @@
 #include "messages/check.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/net/transport/handshake.hpp"
+#include "tests/sim/models/clock_model.hpp"
 #include "tests/sim/models/hardware_model.hpp"
 #include "tests/sim/models/policy_model.hpp"
 #include "tests/sim/models/task_model.hpp"
@@ -81,7 +82,10 @@ void world::choose_parameters() {
   if (settings_.hardware != 0 && settings_.tasks == 0 && !settings_.permissions)
     settings_.hardware_checks = std::make_shared<hardware_model>();
   settings_.suspends = probability(fault::suspends);
-  settings_.jobs = probability(fault::jobs);
+  // Nor do they handle steps of the time.
+  settings_.jobs = settings_.permissions ? 0 : probability(fault::jobs);
+  if (settings_.policy_checks || settings_.jobs != 0)
+    settings_.clock_checks = std::make_shared<clock_model>();
   settings_.adaptive_window = options_.seed % 2 == 0;
   c.learner_ticks = options_.seed % 4 < 2 ? c.heartbeat_ticks : 0;
   settings_.voters = options_.seed % 4 == 1 ? 3 : 5;

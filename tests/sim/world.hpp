@@ -224,6 +224,8 @@ class world final : public host {
   [[nodiscard]] bool is_voter_anywhere(node_id id) const;
   [[nodiscard]] bool may_be_damaged(const member& m) const;
   void jump_clock(member& m);
+  void step_wall_clock();  // wall_clocks.cpp
+  void expect_settled_time();
   void cut_one_way();
   void isolate(node_id id);
   void depose(member& m);

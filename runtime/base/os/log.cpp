@@ -28,7 +28,7 @@ constexpr std::size_t counted_lines_max = 4096;
 
 std::string log_line(log_level level, std::string_view text) {
   constexpr std::array names{"debug", "info", "warning", "error", "critical"};
-  const auto now_ms = unix_time_ms();
+  const auto now_ms = host_time_ms();
   const std::time_t seconds = now_ms / 1000;
   std::tm parts{};
   ::localtime_r(&seconds, &parts);

@@ -2,9 +2,11 @@
 
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/rebuild_turns.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/consensus/controllers/clock_controller.hpp"
 #include "runtime/state/rules/cluster/hung_drives.hpp"
 
 namespace blixard::consensus {
@@ -26,8 +28,7 @@ void controllers::tick(const role& r, const registration::moment& at) {
     submit(proposal_purpose::registers, self.register_node(state, at), at);
     submit(proposal_purpose::report_disk, self.disk_report(state, at), at);
   }
-  expiries_.update_timers(state, static_cast<bool>(r.leader), {at.unix_ms, at.now_ns});
-  housekeeping_.update_timers(state, expiries_.last_old_index(), {at.unix_ms, at.now_ns});
+  expiries_.update(state);
   if (ticks_ % hung_drive_ticks == 0) {
     auto nodes = r.leads ? state::nodes_to_fail_over(state, r.observer) : std::vector<node_id>{};
     if (std::exchange(withheld_, nodes) != nodes) listener_.withhold_leases(std::move(nodes));
@@ -46,10 +47,16 @@ void controllers::tick(const role& r, const registration::moment& at) {
     submit(proposal_purpose::reconcile, std::move(command), at);
   for (auto& command : housekeeping_.due(state, at.unix_ms, at.now_ns))
     submit(proposal_purpose::reconcile, std::move(command), at);
-  for (auto& command : expiries_.due(state, {at.unix_ms, at.now_ns}))
-    submit(proposal_purpose::reconcile, std::move(command), at);
-  for (auto& command : policies_.due(state, at.unix_ms, at.now_ns))
-    submit(proposal_purpose::reconcile, std::move(command), at);
+  const auto& clock = state::clock_of(state.contents());
+  const bool has_one_clock = state.inventory()->level >= one_clock_level;
+  if (has_one_clock) {
+    submit(proposal_purpose::reconcile, clock_update(clock, r.clock, at.unix_ms), at);
+    for (auto& command : expiries_.due(state, at.unix_ms))
+      submit(proposal_purpose::reconcile, std::move(command), at);
+  }
+  if (!has_one_clock || !is_time_in_doubt(clock, r.clock))
+    for (auto& command : policies_.due(state, at.unix_ms, at.now_ns))
+      submit(proposal_purpose::reconcile, std::move(command), at);
   for (auto& command : disks_.due(state, at.unix_ms, at.now_ns))
     submit(proposal_purpose::reconcile, std::move(command), at);
   submit(proposal_purpose::reconcile, maintenance_.due(state, r.observer, at.unix_ms, at.now_ns),

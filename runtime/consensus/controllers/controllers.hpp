@@ -27,6 +27,7 @@
 #include "runtime/consensus/controllers/workflow_controller.hpp"
 #include "runtime/consensus/member/envelopes.hpp"
 #include "runtime/consensus/member/registration.hpp"
+#include "runtime/consensus/member/running_clock.hpp"
 #include "runtime/consensus/member/state_replica.hpp"
 
 namespace blixard::consensus {
@@ -59,6 +60,7 @@ class controllers {
     std::span<const std::uint64_t> upgraded_witnesses;
     state::node_observer observer = {};             // on a leader: which members vote and respond
     const state::problem_list* problems = nullptr;  // null until the node has searched for them
+    clock_view clock = {};                          // on a leader
   };
 
   /// `replica_timeout_ms` is how long a disk replica may be unavailable before it is replaced on

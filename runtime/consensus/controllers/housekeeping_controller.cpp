@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "messages/domain/kept_states.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/object_keys.hpp"
 #include "messages/domain/trash.hpp"
 #include "messages/domain/verification.hpp"
@@ -23,64 +24,28 @@ constexpr std::int64_t start_timeout_ms = 60'000;
 
 }  // namespace
 
-void housekeeping_controller::retention_timers::update(const std::vector<retained>& batch,
-                                                       std::uint64_t last_old_index,
-                                                       expiry_controller::moment at) {
-  expired.clear();
-  std::map<std::string, timer> scanned;
-  for (const auto& one : batch) {
-    if (one.until_ms == 0) continue;
-    const std::int64_t period_ms = one.until_ms - one.since_ms;
-    const auto after_ms = [&](std::int64_t ms) {
-      return at.now_ns +
-             static_cast<std::uint64_t>(std::clamp<std::int64_t>(ms, 0, period_ms)) * 1'000'000;
-    };
-    timer t{one.index, after_ms(period_ms), {}};
-    if (const auto known = timers.find(one.key);
-        known != timers.end() && known->second.index == one.index)
-      t = known->second;
-    else if (one.index <= last_old_index)
-      t.read_clock_ns = at.now_ns + expiry_controller::clock_sync_ns;
-    if (t.read_clock_ns && at.now_ns >= *t.read_clock_ns)
-      t = {one.index, std::min(t.due_ns, after_ms(one.until_ms - at.unix_ms)), {}};
-    if (t.due_ns <= at.now_ns) expired.push_back(one.key);
-    scanned.emplace(one.key, t);
-  }
-  // Replace all timers in the scanned range, which drops those of objects that are gone.
-  const bool is_last = batch.size() < scan_batch_size;
-  timers.erase(timers.upper_bound(last_key),
-               is_last ? timers.end() : timers.upper_bound(batch.back().key));
-  timers.merge(scanned);
-  last_key = is_last ? std::string{} : batch.back().key;
+void housekeeping_controller::expire_trash(const state::machine& m, std::int64_t unix_ms,
+                                           std::vector<pb::Command>& out) {
+  const auto batch = m.trash_after(last_deleted_, scan_batch_size);
+  for (const auto& deleted : batch)
+    if (const auto until_ms = kept_until_ms(*deleted); until_ms != 0 && until_ms <= unix_ms)
+      out.emplace_back().mutable_trash_expire()->set_key(deleted->key());
+  last_deleted_ = batch.size() < scan_batch_size ? std::string{} : batch.back()->key();
 }
 
-void housekeeping_controller::update_timers(const state::machine& m, std::uint64_t last_old_index,
-                                            expiry_controller::moment at) {
-  if (at.now_ns < next_timers_ns_) return;
-  next_timers_ns_ = at.now_ns + scan_interval_ns;
-  std::vector<retained> batch;
-  for (const auto& one : m.trash_after(trash_.last_key, scan_batch_size))
-    batch.push_back({one->key(), one->deleted_index(), one->deleted_ms(), kept_until_ms(*one)});
-  trash_.update(batch, last_old_index, at);
-  batch.clear();
-  images_ = m.images_after(kept_states_.last_key, scan_batch_size);
-  for (const auto& one : images_)
-    batch.push_back(
-        {key_of_image(*one), one->created_index(), one->created_ms(), expiry_ms_of(*one)});
-  kept_states_.update(batch, last_old_index, at);
-}
-
-void housekeeping_controller::expire_kept_states(const state::machine& m,
+void housekeeping_controller::expire_kept_states(const state::machine& m, std::int64_t unix_ms,
                                                  std::vector<pb::Command>& out) {
-  for (const auto& image : std::exchange(images_, {})) {
-    auto key = key_of_image(*image);
-    const bool is_over = image->source().kept().is_superseded() ||
-                         std::ranges::count(kept_states_.expired, key) != 0;
+  const auto batch = m.images_after(last_image_, scan_batch_size);
+  for (const auto& image : batch) {
+    const auto& source = image->source();
+    const bool is_over =
+        source.has_kept() && (source.kept().is_superseded() || expiry_ms_of(*image) <= unix_ms);
     if (!is_over || m.is_only_source_of_a_disk(*image)) continue;
     auto& expire = *out.emplace_back().mutable_trash_expire();
-    expire.set_key(std::move(key));
+    expire.set_key(key_of_image(*image));
     expire.set_snapshot(image->created_index());
   }
+  last_image_ = batch.size() < scan_batch_size ? std::string{} : key_of_image(*batch.back());
 }
 
 void housekeeping_controller::power_on(const state::machine& m, std::uint64_t now_ns,
@@ -143,9 +108,10 @@ std::vector<slice> housekeeping_controller::due(const state::machine& m, std::in
   next_ns_ = now_ns + scan_interval_ns;
   std::vector<pb::Command> commands;
   power_on(m, now_ns, commands);
-  for (auto& key : std::exchange(trash_.expired, {}))
-    commands.emplace_back().mutable_trash_expire()->set_key(std::move(key));
-  expire_kept_states(m, commands);
+  if (m.inventory()->level >= one_clock_level) {
+    expire_trash(m, unix_ms, commands);
+    expire_kept_states(m, unix_ms, commands);
+  }
   verify_replicas(m, unix_ms, commands);
   return stamped(std::move(commands), unix_ms);
 }

@@ -4,7 +4,9 @@
 #include <optional>
 #include <utility>
 
+#include "messages/host_report.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/base/text/calendar.hpp"
 #include "runtime/consensus/controllers/stamped.hpp"
 #include "runtime/state/rules/data/policies.hpp"
@@ -33,10 +35,17 @@ bool skips_a_date(const pb::Policy& policy, std::int64_t unix_ms) {
   return next.at_ms < policy.next_ms() && is_later(policy, next, {policy.date(), policy.due_ms()});
 }
 
+/// If the time was set back to at most this long before the last run, that run is not repeated.
+std::int64_t longest_pause_ms(const pb::Policy& policy) {
+  const std::int64_t period_minutes = policy.every_minutes() != 0 ? policy.every_minutes() : 1440;
+  return std::max(period_minutes * 60'000 / 24, clock_report::tolerance_ms);
+}
+
 /// Returns the update that the current time requires for a policy, or nothing if the state is up to
 /// date.
 std::optional<pb::PolicyDue> schedule_update(const pb::Policy& policy, std::int64_t unix_ms) {
-  const bool rewinds = policy.turn_ms() - unix_ms > policy_controller::wrong_clock_ms;
+  const bool rewinds = policy.due_ms() - unix_ms > longest_pause_ms(policy) &&
+                       !injected(bug::schedule_never_rewinds);
   const bool is_due = policy.next_ms() != 0 && policy.next_ms() <= unix_ms;
   if (policy.paused() ||
       (policy.next_ms() != 0 && !is_due && !rewinds && !skips_a_date(policy, unix_ms)))

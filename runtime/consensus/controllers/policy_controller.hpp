@@ -28,9 +28,6 @@ class policy_controller {
  public:
   static constexpr std::size_t scan_batch_size = 256;  // queued VMs checked per scan step
   static constexpr std::uint64_t scan_interval_ns = 200'000'000;
-  /// If the clock is set back by more than this, it is assumed to have been wrong, and the schedule
-  /// rewinds. After a smaller step, dates that have already passed are not repeated.
-  static constexpr std::int64_t wrong_clock_ms = 24 * std::int64_t{3'600'000};
 
   /// Returns the encoded commands to propose. Call only on the leader.
   [[nodiscard]] std::vector<slice> due(const state::machine& m, std::int64_t unix_ms,

@@ -66,6 +66,8 @@ entry_subject subject_of(const pb::Command& c) {
     return about(c.maintenance_update().step_index(), c.maintenance_update().waits().empty());
   if (const auto& step = c.workflow_advance(); c.has_workflow_advance())
     return about(step.id(), step.step(), step.attempts());
+  if (const auto& set = c.clock_set(); c.has_clock_set())  // each reading differs a little
+    return about(set.epoch(), static_cast<int>(set.basis()), set.offset_ms() / 1000);
   if (c.has_vm_expire()) return about(c.vm_expire().vm());
   if (c.has_trash_expire()) return about(c.trash_expire().key());
   return about();  // the subject is this node or the whole cluster

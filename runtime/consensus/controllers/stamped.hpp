@@ -1,5 +1,5 @@
-// Adds the leader's time to the commands that controllers create, because the state machine reads
-// no clock.
+// Adds the time to the commands that controllers create, because the state machine reads no clock.
+// From level 6 on, the leader's stamp replaces it (member/leader_clock.hpp).
 #pragma once
 
 #include <cstdint>

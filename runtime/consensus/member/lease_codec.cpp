@@ -16,6 +16,8 @@ slice encode_lease_request(const lease_request& what) {
   r.set_stuck_worker(what.host.stuck.name);
   r.set_stuck_seconds(what.host.stuck.seconds);
   r.set_has_no_thread(what.host.stuck.has_no_thread);
+  r.set_clock_ms(what.host.clock.unix_ms);
+  r.set_is_clock_synchronised(what.host.clock.is_synchronised);
   const auto& paths = what.host.paths;
   auto& to = *r.mutable_paths();
   for (const auto& fault : paths.faults) write_fault(fault, *to.add_faults());
@@ -40,6 +42,7 @@ std::optional<lease_request> decode_lease_request(const slice& bytes) {
   for (const auto node : from.stranded()) host.paths.stranded.emplace_back(node);
   host.stuck = {r.stuck_worker().substr(0, stuck_worker::name_max), r.stuck_seconds(),
                 r.has_no_thread()};
+  host.clock = {r.clock_ms(), r.is_clock_synchronised()};
   return lease_request{node_id{r.node()}, r.incarnation(), r.sent_ns(), std::move(host)};
 }
 

@@ -122,7 +122,10 @@ void member::propose(proposal& p, std::size_t arrived_bytes) {
                         ctx_.env.now_ns()))
     return ctx_.env.refuse(p.from, try_later("this node's contact with the cluster is not steady",
                                              "see `cluster network`", 500));
-  const auto index = ctx_.core.propose(copy_if_sparse(p.frame->body(), arrived_bytes));
+  auto stamped =
+      injected(bug::stamped_by_proposer) ? std::nullopt : clock_.stamped(p.frame->body());
+  const auto index = ctx_.core.propose(stamped ? std::move(*stamped)
+                                               : copy_if_sparse(p.frame->body(), arrived_bytes));
   if (!index) return refuse_proposal(p, index.error());
   if (injected(bug::ack_before_commit)) return ctx_.env.done(p.from, {});
   ctx_.commands.add({*index, ctx_.core.current_term(), p.from, ctx_.env.now_ns()});
@@ -160,7 +163,10 @@ void member::submit(const lease_request& l) {
     if (is_member && l.incarnation == 0) ctx_.hosts.add_stranded(l.node, ctx_.env.now_ns());
     return;
   }
-  if (is_member) ctx_.hosts.add(l, ctx_.env.now_ns());
+  if (is_member) {
+    ctx_.hosts.add(l, ctx_.env.now_ns());
+    clock_.add(l.node, l.host.clock);
+  }
   if (l.incarnation == 0) return;
   reads_.submit(l);
   ctx_.env.flush_soon();
@@ -285,6 +291,7 @@ void member::tick() {
     adapt_to_drive();
     ctx_.hosts.expire(ctx_.env.now_ns());
     handover_.tick();
+    clock_.tick();
     declare_down();
     ctx_.env.view_changed();
     reads_.expire();
@@ -425,6 +432,7 @@ void member::role_changed() {
     ctx_.leases.lead(ctx_.env.now_ns(), ctx_.core.log().last());
     ctx_.leading_since_ns = ctx_.env.now_ns();
     ctx_.hosts.lead(ctx_.leading_since_ns);
+    clock_.lead();
   }
   if (role != raft::role::leader && role_ == raft::role::leader) {
     ctx_.note(member_event::steps_down, {}, term.value());
@@ -487,7 +495,8 @@ void member::declare_down() {
     c.set_time_ms(ctx_.env.unix_ms());
     c.mutable_node_down()->set_node(n.id.value());
     c.mutable_node_down()->set_incarnation(n.incarnation);
-    if (!ctx_.core.propose(to_slice(principal::of_node(ctx_.core.id()).signs(c)))) {
+    const auto command = to_slice(principal::of_node(ctx_.core.id()).signs(c));
+    if (!ctx_.core.propose(clock_.stamped(command).value_or(command))) {
       ctx_.leases.retry(n.id);
       continue;
     }

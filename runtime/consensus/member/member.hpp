@@ -16,6 +16,7 @@
 
 #include "runtime/base/os/lost_ticks.hpp"
 #include "runtime/consensus/member/drive_meter.hpp"
+#include "runtime/consensus/member/leader_clock.hpp"
 #include "runtime/consensus/member/member_context.hpp"
 #include "runtime/consensus/member/membership.hpp"
 #include "runtime/consensus/member/path_handover.hpp"
@@ -71,6 +72,7 @@ class member {
   [[nodiscard]] bool disk_full() const noexcept { return disk_full_; }
   [[nodiscard]] drive_status drive() const noexcept { return drive_.status(); }
   [[nodiscard]] const host_reports& hosts() const noexcept { return ctx_.hosts; }
+  [[nodiscard]] const clock_view& clock() const noexcept { return clock_.view(); }
   /// Returns when this node last received a message from a leader or was the leader itself; 0 if
   /// never.
   [[nodiscard]] std::uint64_t leader_contact_ns() const noexcept { return leader_contact_ns_; }
@@ -110,6 +112,7 @@ class member {
   snapshots snapshots_;
   membership membership_;
   path_handover handover_{ctx_};
+  leader_clock clock_{ctx_};
   drive_meter drive_;
 
   raft::output out_;  // reused buffer, like incoming_

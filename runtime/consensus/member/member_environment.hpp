@@ -10,6 +10,7 @@
 
 #include "messages/errc.hpp"
 #include "runtime/consensus/member/envelopes.hpp"
+#include "runtime/consensus/member/running_clock.hpp"
 
 namespace blixard::consensus {
 
@@ -48,7 +49,7 @@ enum class member_event : std::uint8_t {
   votes,       // `who` has caught up and becomes a voter
   demoted,     // `who` is demoted to a learner
   node_down,   // the lease of `who` expired; a: its incarnation, b: 1 if it is a member
-  hands_over,  // to `who`, because this leader cannot reach node a
+  hands_over,  // to `who`, because this leader cannot reach node a; 0: its clock is wrong
 };
 
 class member_environment {
@@ -56,8 +57,13 @@ class member_environment {
   [[nodiscard]] virtual std::uint64_t now_ns() const = 0;
   /// Returns a time that keeps advancing while the host is suspended.
   [[nodiscard]] virtual std::uint64_t boottime_ns() const = 0;
-  /// Returns the wall-clock time. It is informational; no decision depends on it.
+  /// Returns the time that drives the running clock.
+  [[nodiscard]] virtual std::int64_t uptime_ms() const = 0;
+  /// Returns the cluster's time, as far as this node knows it.
   [[nodiscard]] virtual std::int64_t unix_ms() const = 0;
+  [[nodiscard]] virtual clock_report host_clock() const = 0;
+  /// Returns the running clock of the last lease grant.
+  [[nodiscard]] virtual running_clock known_clock() const = 0;
   /// Schedules one call of member::flush() for all input that arrives until then.
   virtual void flush_soon() = 0;
 

@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <charconv>
+#include <filesystem>
 #include <tuple>
 
 #include "messages/domain/saved_blocks.hpp"
@@ -23,6 +25,7 @@ namespace {
 
 constexpr const char* set_prefix = "overwritten.";
 constexpr const char* unsaved_name = "overwritten.unsaved";
+constexpr const char* since_suffix = ".since";
 constexpr std::int64_t same_set_within_ms = 600'000;
 
 std::int64_t modified_ms(const struct stat& file) {
@@ -40,7 +43,7 @@ unique_fd open_set(const std::string& directory, file_extent block, std::uint64_
   std::uint64_t bytes = 0;
   for (const auto& one : all) bytes += one.blocks * replication::range_bytes;
   if (bytes >= max_bytes) return {};
-  if (!all.empty() && unix_time_ms() - all.back().time_ms < same_set_within_ms)
+  if (!all.empty() && host_time_ms() - all.back().time_ms < same_set_within_ms)
     if (auto last = open_or_create(directory, all.back().name);
         next_data(last.get(), block.begin) >= block.end)
       return last;
@@ -68,7 +71,6 @@ tl::expected<void, error> write_set_into(const std::string& path, int to) {
 
 bool save_block(const std::string& directory, std::uint64_t offset, std::span<const std::byte> old,
                 std::uint64_t max_bytes) {
-  (void)open_or_create(directory, unsaved_name);  // see expire_saved_blocks()
   const auto set = open_set(directory, {offset, offset + old.size()}, max_bytes);
   return set && write_at(set.get(), offset, old, {}) && sync_data(set.get(), {}) &&
          sync_path(directory);
@@ -106,16 +108,24 @@ bool has_only_saved_blocks(const std::string& directory) {
          !saved_sets_in(directory).empty();
 }
 
-void expire_saved_blocks(const std::string& directory, std::int64_t now_ms) {
-  auto all = saved_sets_in(directory);
-  struct stat unsaved {};
-  if (all.empty() || ::fstat(open_or_create(directory, unsaved_name).get(), &unsaved) != 0) return;
-  const auto known_since_ms = unsaved.st_size == 0 ? modified_ms(unsaved) : 0;
-  std::erase_if(all, [&](const saved_set& one) {
-    return now_ms - std::max(one.time_ms, known_since_ms) >= saved_blocks_expire_ms &&
-           ::unlink((directory + "/" + one.name).c_str()) == 0;
-  });
-  if (all.empty()) (void)::unlink((directory + "/" + unsaved_name).c_str());
+void expire_saved_blocks(const std::string& directory, age_clock clock) {
+  const auto latest_ms = clock.now_ms + clock.held_ms;
+  for (const auto& one : saved_sets_in(directory)) {
+    const auto path = directory + "/" + one.name;
+    const auto link = path + since_suffix;
+    std::error_code missing;
+    const auto text = std::filesystem::read_symlink(link, missing).string();
+    auto since_ms = INT64_MAX;
+    (void)std::from_chars(text.data(), text.data() + text.size(), since_ms);
+    if (since_ms > latest_ms) {
+      (void)::unlink(link.c_str());
+      std::ignore = ::symlink(std::to_string(latest_ms).c_str(), link.c_str());
+    } else if (clock.now_ms - since_ms >= saved_blocks_expire_ms) {
+      (void)::unlink(link.c_str());  // first, so that a later set of this name cannot inherit it
+      (void)::unlink(path.c_str());
+    }
+  }
+  if (saved_sets_in(directory).empty()) (void)::unlink((directory + "/" + unsaved_name).c_str());
 }
 
 tl::expected<void, error> copy_saved_blocks(const std::string& from_directory,
@@ -133,7 +143,7 @@ tl::expected<void, error> copy_saved_blocks(const std::string& from_directory,
 tl::expected<void, error> put_back_blocks(const std::string& directory, std::int64_t time_ms,
                                           int to) {
   // A set's time advances when it grows. But one that has expired must not be taken for the next.
-  const bool may_be_gone = unix_time_ms() - time_ms >= saved_blocks_expire_ms;
+  const bool may_be_gone = host_time_ms() - time_ms >= saved_blocks_expire_ms;
   for (const auto& one : saved_sets_in(directory))
     if (one.blocks != 0 && (may_be_gone ? one.time_ms == time_ms : one.time_ms >= time_ms))
       return write_set_into(directory + "/" + one.name, to);

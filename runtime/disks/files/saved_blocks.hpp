@@ -2,6 +2,7 @@
 //
 //   disks/UUID/overwritten.N         one set: a sparse file with the blocks at their offsets
 //   disks/UUID/overwritten.unsaved   its size counts the blocks for which there was no room
+//   disks/UUID/overwritten.N.since   a link whose text is the age_clock at which set N was found
 //
 // Blocks that are saved in close succession form a set. The sets outlive a replica that is removed
 // from its node, until they expire.
@@ -42,8 +43,14 @@ struct saved_set {
 /// Returns true if the sets have outlived their replica.
 [[nodiscard]] bool has_only_saved_blocks(const std::string& directory);
 
-/// Deletes the sets that have expired. Those of an earlier release count from the first call.
-void expire_saved_blocks(const std::string& directory, std::int64_t now_ms);
+/// A time that no wall clock can advance by itself (runtime/state/rules/cluster/clock.hpp).
+struct age_clock {
+  std::int64_t now_ms = 0;
+  std::int64_t held_ms = 0;  // by which a confirmation may still advance it
+};
+
+/// Deletes the sets that have expired. Each counts from the first call that finds it.
+void expire_saved_blocks(const std::string& directory, age_clock clock);
 
 /// Errors of these two: those of system_error.
 [[nodiscard]] tl::expected<void, error> copy_saved_blocks(const std::string& from_directory,

@@ -13,7 +13,6 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/file_io.hpp"
-#include "runtime/base/os/unix_time.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/io/idle_link.hpp"
@@ -38,8 +37,10 @@ bool add_saved(const std::string& directory, const pb::Disk& disk, pb::CopiesCha
     one.set_time_ms(set.time_ms);
   }
   std::vector<std::string> recorded;
-  for (const auto& one : disk.saved())
+  for (auto one : disk.saved()) {
+    one.clear_reported_ms();
     if (one.node() == to.node()) recorded.push_back(one.SerializeAsString());
+  }
   return !std::ranges::equal(recorded, to.saved(), {}, {}, &pb::SavedBlocks::SerializeAsString);
 }
 
@@ -54,10 +55,10 @@ bool has_checksum(const std::string& path, std::uint64_t bytes, std::uint64_t ra
 }
 
 /// The directory of a replica that was removed goes with its last set.
-void expire_in(const std::string& data_dir, const std::string& disk) {
+void expire_in(const std::string& data_dir, const std::string& disk, age_clock clock) {
   const auto directory = directory_of(data_dir, disk);
   if (saved_sets_in(directory).empty()) return;
-  expire_saved_blocks(directory, unix_time_ms());
+  expire_saved_blocks(directory, clock);
   std::error_code not_empty;
   if (std::filesystem::remove(std::filesystem::canonical(directory, not_empty), not_empty))
     (void)::unlink(directory.c_str());  // its link, if it was in a pool
@@ -101,6 +102,11 @@ void damage_monitor::set_disks(const std::string& owner, std::vector<disk_ptr> d
     disks_.erase(owner);
   else
     disks_[owner] = std::move(disks);
+}
+
+void damage_monitor::set_time(age_clock now) {
+  const std::scoped_lock lock{mutex_};
+  clock_ = now;
 }
 
 void damage_monitor::forget_disks() {
@@ -207,9 +213,10 @@ void damage_monitor::run() {
   for (std::uint64_t round = 0; !stopping_; ++round) {
     std::vector<disk_ptr> disks;
     for (const auto& [owner, all] : disks_) std::ranges::copy(all, std::back_inserter(disks));
+    const auto clock = round % expire_every_rounds == 1 ? clock_ : std::nullopt;
     lock.unlock();
-    if (round % expire_every_rounds == 0)
-      for (const auto& name : names_in(data_dir_ + "/disks")) expire_in(data_dir_, name);
+    if (clock)
+      for (const auto& name : names_in(data_dir_ + "/disks")) expire_in(data_dir_, name, *clock);
     std::vector<pb::CopiesChange> reports;
     for (const auto& disk : disks) {
       const auto directory = directory_of(data_dir_, uuid_text(disk->id()));

@@ -21,6 +21,7 @@
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/disks/files/disk_view.hpp"
+#include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/io/link.hpp"
 
 namespace blixard::disks {
@@ -42,6 +43,8 @@ class damage_monitor {
   /// Replaces the disks that were last passed for `owner`, a VM or a detached disk.
   void set_disks(const std::string& owner, std::vector<disk_ptr> disks);
   void forget_disks();
+  /// Saved blocks expire only by this time.
+  void set_time(age_clock now);
 
   /// Returns view_source::mend for the disk with this UUID, or null before set_cluster().
   [[nodiscard]] mend_fn mender_for(const std::string& disk);
@@ -73,6 +76,7 @@ class damage_monitor {
   std::condition_variable stopped_;
   writer_info who_;
   address_fn address_of_;
+  std::optional<age_clock> clock_;
   std::map<std::string, std::vector<disk_ptr>> disks_;  // those with a replica here, by owner
   std::map<std::string, unreported> damage_;            // by pb::Disk.id
   std::vector<pb::CopiesChange> reports_;

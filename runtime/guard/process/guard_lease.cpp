@@ -37,7 +37,7 @@ void guard::check_lease() {
 void guard::halt() {
   if (std::exchange(state_.frozen, true)) return;
   state_.halted = true;
-  state_.frozen_since_ms = unix_time_ms();
+  state_.frozen_since_ms = host_time_ms();
   publish(false);
   if (!monitor_) return;
   // Release the forwarded ports: a frozen QEMU would keep them from another node on this host that
@@ -73,7 +73,7 @@ void guard::thaw() {
   if (!state_.frozen || killed_by_) return;
   if (frozen_ && !fence_->thaw(lease_.page())) return;
   state_.frozen = false;
-  state_.frozen_for_ms = unix_time_ms() - state_.frozen_since_ms;
+  state_.frozen_for_ms = host_time_ms() - state_.frozen_since_ms;
   state_.halted = is_halted();
   if (std::exchange(frozen_, false)) {
     frozen_total_ms_ += now_ms() - frozen_ms_;

@@ -209,11 +209,11 @@ void guard_hook::on_fence(second_fence::action done) {
   if (state.frozen) {
     vm_.log().warn("frozen by the node: the lease has expired, and its guard does not react");
     (void)write_file(vm_.path(name_of::fenced), {}, false);  // for the next node process
-    state.frozen_since_ms = unix_time_ms();
+    state.frozen_since_ms = host_time_ms();
   } else {
     vm_.log().info("thawed by the node, which has its lease again");
     ::unlink(vm_.path(name_of::fenced).c_str());
-    state.frozen_for_ms = unix_time_ms() - state.frozen_since_ms;
+    state.frozen_for_ms = host_time_ms() - state.frozen_since_ms;
   }
   if (is_present() && kills_ == 0) apply_state(state);
 }

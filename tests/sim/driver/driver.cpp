@@ -5,6 +5,7 @@
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/exit_code.hpp"
+#include "tests/sim/models/clock_model.hpp"
 #include "tests/sim/models/permissions_model.hpp"
 
 namespace blixard::sim {
@@ -99,7 +100,7 @@ void driver::receive(const wire& w) {
       propose_unchanged(body, w.from);
       break;
     case frame_kind::lease:
-      member_->submit(consensus::decode_lease_request(body).value());
+      take_report(consensus::decode_lease_request(body).value());
       break;
     case frame_kind::removed:
       member_->on_removal_notice(w.from);
@@ -299,6 +300,9 @@ void driver::note(member_event what, node_id who, std::uint64_t a, std::uint64_t
       return world_.trace("goes_on", who, a, b);
     case member_event::snapshot_finished:
       return world_.trace("snapshot_end", who, a, 0);
+    case member_event::hands_over:
+      if (a == 0) ++common_.clock_checks->corrections;
+      return;
     case member_event::node_down:
       return world_.trace("down", who, a, where_.id.value());
     default:

@@ -71,6 +71,7 @@ class driver final : private consensus::member_environment,
   [[nodiscard]] state::node_observer observer();
   /// Returns true if the node has learned of its removal and wants to exit.
   [[nodiscard]] bool gone() const noexcept { return gone_; }
+  [[nodiscard]] consensus::registration::moment moment() const;
 
  private:
   struct repaired {};
@@ -87,7 +88,11 @@ class driver final : private consensus::member_environment,
   // consensus::member_environment, driver.cpp
   [[nodiscard]] std::uint64_t now_ns() const override { return where_.clock.at(world_.now()); }
   [[nodiscard]] std::uint64_t boottime_ns() const override { return now_ns(); }
-  [[nodiscard]] std::int64_t unix_ms() const override { return 0; }
+  [[nodiscard]] std::int64_t uptime_ms() const override;  // driver_clock.cpp
+  [[nodiscard]] std::int64_t unix_ms() const override;
+  [[nodiscard]] clock_report host_clock() const override;
+  [[nodiscard]] consensus::running_clock known_clock() const override { return granted_clock_; }
+  void take_report(consensus::lease_request report);
   void flush_soon() override { flush_wanted_ = true; }  // flush() runs after every input
   void persist(consensus::persist_request&& request) override;
   void compact(log_index through) override { mail_.emplace_back(through); }
@@ -199,7 +204,6 @@ class driver final : private consensus::member_environment,
   // driver_state.cpp: running VMs, and the node's lease
   void run_vms();
   void find_stale_vms();
-  [[nodiscard]] consensus::registration::moment moment() const;
   void send_own(const slice& command);
   void renew_lease();
   void send_report(node_id to, std::uint64_t incarnation);
@@ -309,6 +313,7 @@ class driver final : private consensus::member_environment,
   std::set<std::uint64_t> assigned_;   // VMs that are assigned to this node
   std::set<std::uint64_t> stale_vms_;  // VMs frozen here that may have been started elsewhere
   std::uint64_t stale_vms_stop_ns_ = 0;
+  consensus::running_clock granted_clock_;
 };
 
 /// Returns the node description that a site registers.

@@ -1,6 +1,6 @@
 // Seeds with the `jobs` fault: a VM with `--ttl` and `--on-exit delete`, whose owner changes and
-// clears both settings while leaders change. The nodes' wall clocks are minutes apart and may
-// drift.
+// clears both settings while leaders change. A day lasts two seconds
+// (models/clock_model.hpp).
 //
 // Each command that changes a setting also records in the VM's labels what the setting allows, in
 // the simulation's true time. The product ignores those labels, so they serve as the oracle: the VM
@@ -34,10 +34,10 @@ std::uint64_t promised(const pb::Vm& vm, const char* key) {
   return 0;
 }
 
-/// Sets the TTL. The earliest allowed deletion accounts for a clock that is 10 % fast.
-void assign_ttl(pb::VmSpec& spec, std::uint64_t seconds, std::uint64_t now) {
-  spec.set_ttl_seconds(static_cast<std::uint32_t>(seconds));
-  record_promise(spec, not_before, seconds == 0 ? UINT64_MAX : now + seconds * 900 * ms);
+/// Sets a TTL of half a day, or none. It may end early by the tolerance of the clocks.
+void assign_ttl(pb::VmSpec& spec, bool has_ttl, std::uint64_t now) {
+  spec.set_ttl_seconds(has_ttl ? 43'200 : 0);
+  record_promise(spec, not_before, has_ttl ? now + 998 * ms : UINT64_MAX);
 }
 
 void assign_on_exit(pb::VmSpec& spec, bool deleting) {
@@ -92,11 +92,11 @@ void driver::manage_job(const pb::Vm* vm) {
   auto& chance = world_.chance();
   if (vm == nullptr ? !is_leader() : !chance.chance(common_.jobs)) return;
   pb::Command c;
-  c.set_time_ms(moment().unix_ms);
+  c.set_time_ms(host_clock().unix_ms);
   auto& spec =
       vm == nullptr ? *c.mutable_vm_create()->mutable_spec() : *c.mutable_vm_set()->mutable_spec();
   const bool has_time = vm == nullptr || chance.one_in(2);
-  if (has_time) assign_ttl(spec, chance.one_in(5) ? 0 : 1, world_.now());
+  if (has_time) assign_ttl(spec, !chance.one_in(5), world_.now());
   if (vm == nullptr || !has_time) assign_on_exit(spec, chance.one_in(2));
   if (vm == nullptr) {
     spec.set_name(job_name);
@@ -111,7 +111,7 @@ void driver::manage_job(const pb::Vm* vm) {
 
 void driver::work_on_jobs() {
   if (common_.jobs == 0 || common_.checks_forecast || ticks_ % 10 != 0 ||
-      !state_->registration().registered() || machine().inventory()->level < jobs_level)
+      !state_->registration().registered() || machine().inventory()->level < one_clock_level)
     return;
   const auto vm = machine().vm("default", job_name);
   if (vm) supervise_job(*vm);

@@ -1,7 +1,7 @@
 // Seeds with the `policies` fault. Two policies back up the VMs that have disks and the cluster
-// state, and a day lasts two seconds (driver::moment). A node performs a backup run in steps while
-// it has its lease, as runtime/backups/targets/service.cpp does. The owner adds and removes the
-// label that selects VMs for backup.
+// state, and a day lasts two seconds (models/clock_model.hpp). A node performs a backup run in
+// steps while it has its lease, as runtime/backups/targets/service.cpp does. The owner adds and
+// removes the label that selects VMs for backup.
 //
 // One more VM has two replicas and migrates from node to node. Only the cluster's records of those
 // replicas are simulated here; tests/sim/disks simulates their data.

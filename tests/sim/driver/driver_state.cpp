@@ -8,6 +8,7 @@
 #include "runtime/consensus/member/startup.hpp"
 #include "runtime/consensus/storage/compression.hpp"
 #include "tests/sim/driver/driver.hpp"
+#include "tests/sim/models/clock_model.hpp"
 #include "tests/sim/models/hardware_model.hpp"
 
 namespace blixard::sim {
@@ -216,10 +217,9 @@ void driver::run_vms() {
 
 consensus::registration::moment driver::moment() const {
   const auto now = now_ns();
-  const std::uint64_t speedup = common_.policy_checks ? 43'200 : 1;  // a day lasts two seconds
   return {.now_ns = now,
           .boottime_ns = now,
-          .unix_ms = static_cast<std::int64_t>(now / ms * speedup),
+          .unix_ms = common_.clock_checks ? unix_ms() : static_cast<std::int64_t>(now / ms),
           .lease_ends_ns = where_.lease_end,
           .disk_full = disk_full_,
           .guest_missing = {},
@@ -235,10 +235,13 @@ void driver::run_controllers() {
   if (has(mutant::absent_know_all))
     for (const node_id id : core().configuration().voters)
       if (!world_.is_up(id)) upgraded_witnesses.push_back(id.value());
+  if (common_.clock_checks && is_leader())
+    common_.clock_checks->leads_with(member_->clock().running);
   // Only the end of a run or lasting faults need the observer, which is costly.
   auto seen = is_leader() && common_.checks_forecast ? observer() : nullptr;
-  controllers_->tick(
-      {core().lead(), is_leader(), where_.witness, upgraded_witnesses, std::move(seen)}, moment());
+  controllers_->tick({core().lead(), is_leader(), where_.witness, upgraded_witnesses,
+                      std::move(seen), nullptr, member_->clock()},
+                     moment());
 }
 
 void driver::propose(consensus::proposal_purpose why, slice command) {
@@ -317,7 +320,7 @@ void driver::renew_lease() {
   const auto leader = core().lead();
   if (lease_.should_request(leader, now))
     send_report(leader, lease_.incarnation());
-  else if (common_.measures_paths && lease_.should_report(leader, now))
+  else if ((common_.measures_paths || common_.clock_checks) && lease_.should_report(leader, now))
     send_report(leader, 0);
   if (!common_.measures_paths || where_.witness || has(mutant::stranded_node_is_silent) ||
       !contact_.should_tell_voters(now))
@@ -329,7 +332,8 @@ void driver::renew_lease() {
 void driver::send_report(node_id to, std::uint64_t incarnation) {
   consensus::lease_request r{where_.id, incarnation, now_ns(), {member_->drive(), report_paths()}};
   if (has(mutant::slow_drive_unreported) && !r.host.drive.is_stalled()) r.host.drive = {};
-  if (to == where_.id) return member_->submit(r);
+  if (common_.clock_checks) r.host.clock = {host_clock().unix_ms - uptime_ms(), where_.has_ntp};
+  if (to == where_.id) return take_report(r);
   post(to, false,
        frame::make({.kind = frame_kind::lease, .cls = priority::high},
                    consensus::encode_lease_request(r)));
@@ -337,7 +341,9 @@ void driver::send_report(node_id to, std::uint64_t incarnation) {
 
 void driver::grant(const consensus::lease_request& asked, std::uint64_t lease_ns) {
   if (lease_ns == 0 && !common_.measures_paths) return;
-  const std::uint64_t words[3] = {asked.incarnation, asked.sent_ns, lease_ns};
+  const auto& clock = member_->clock().running;
+  const std::uint64_t words[5] = {asked.incarnation, asked.sent_ns, lease_ns, clock.epoch,
+                                  static_cast<std::uint64_t>(clock.at_boot_ms)};
   const auto body = slice::copy_of(std::as_bytes(std::span{words}));
   if (asked.node == where_.id) return granted(where_.id, body);
   post(asked.node, false,
@@ -347,8 +353,10 @@ void driver::grant(const consensus::lease_request& asked, std::uint64_t lease_ns
 // Handles a lease grant. Like the lease page that the guards watch, the expiry time never
 // decreases.
 void driver::granted(node_id from, const slice& body) {
-  std::uint64_t words[3];
+  std::uint64_t words[5];
   std::memcpy(words, body.data(), sizeof words);
+  if (words[3] != 0 && from == core().lead())
+    granted_clock_ = {words[3], static_cast<std::int64_t>(words[4])};
   contact_.answered(now_ns());
   if (words[2] == 0) return;
   const auto until = lease_.granted({from, words[0], words[1], words[2]}, now_ns());

@@ -454,6 +454,14 @@ consequence removal_consequence() {
       .ending(", and remove the node permanently");
 }
 
+constexpr std::array confirm_clock_flags{yes};
+
+build::result cluster_confirm_clock(const invocation& /*i*/, const request_context& c) {
+  pb::Command command;
+  command.mutable_clock_confirm();
+  return build::propose(frame_kind::command, command, c);
+}
+
 }  // namespace
 
 const resource& cluster_resource() {
@@ -471,6 +479,14 @@ const resource& cluster_resource() {
            cluster_report_command(),
            {"cluster", "set", no_args, cluster_set_flags, "change cluster-wide settings",
             "cluster set --voters 5", contract::log_entry(harmless), action::request, cluster_set},
+           {"cluster", "confirm-clock", no_args, confirm_clock_flags,
+            "confirm that the time is right, and carry out the deletions that wait for that",
+            "cluster confirm-clock --yes",
+            contract::log_entry(
+                destroys("Whatever has outlived its TTL, the trash or a policy's retention by the "
+                         "cluster's present time is deleted."))
+                .needs(one_clock_level),
+            action::request, cluster_confirm_clock},
            {"cluster", "join", join_args, no_flags,
             "admit a node to the cluster, initially without a vote",
             "cluster join 4 127.0.0.1:7004", contract::change(harmless, "Members"), action::request,

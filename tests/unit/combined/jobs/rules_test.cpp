@@ -25,9 +25,6 @@ constexpr const char* exits_with_3 =
 
 struct jobs : testing::named_disks {
   consensus::expiry_controller leader;
-  std::uint64_t now_s = 1000;
-  // How far the leader's wall clock is ahead of the commands' timestamps.
-  std::int64_t wall_clock_ahead_s = 0;
 
   pb::Answer run_text(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
   /// Creates and runs the VM "job", which has a disk with two in-sync replicas.
@@ -52,21 +49,13 @@ struct jobs : testing::named_disks {
   }
   /// Advances time by `seconds` and returns the commands that the leader then proposes.
   std::vector<slice> due_after(std::uint64_t seconds) {
-    now_s += seconds;
     f.clock_ms += static_cast<std::int64_t>(seconds) * 1000;
-    const consensus::expiry_controller::moment at{f.clock_ms + wall_clock_ahead_s * 1000,
-                                                  now_s * 1'000'000'000};
     if (const auto vm = f.sm.vm("default", "job")) leader.changed(vm_id{vm->id()});
-    leader.update_timers(f.sm, true, at);
-    return leader.due(f.sm, at);
+    leader.update(f.sm);
+    return leader.due(f.sm, f.clock_ms);
   }
   void advance_time(std::uint64_t seconds) {
     for (const auto& c : due_after(seconds)) f.apply_bytes(c.text());
-  }
-  void SetUp() override {
-    named_disks::SetUp();
-    advance_time(0);
-    advance_time(10);  // lets the new leader catch up
   }
 
   [[nodiscard]] bool job_exists() const { return f.sm.vm("default", "job") != nullptr; }
@@ -111,49 +100,9 @@ TEST_F(jobs, expire_even_if_their_nodes_are_down) {
   EXPECT_EQ(end_events().size(), 1U);
 }
 
-TEST_F(jobs, a_leader_that_saw_a_job_created_ignores_its_wall_clock) {
-  for (const std::int64_t ahead_s : {86'400, -86'400}) {
-    wall_clock_ahead_s = ahead_s;
-    create("ttl_seconds: 600");
-    advance_time(599);
-    EXPECT_TRUE(is_kept());
-    advance_time(1);
-    EXPECT_FALSE(is_kept());
-    report_gone("job");
-  }
-}
-
-TEST_F(jobs, a_new_leader_uses_its_wall_clock_after_allowing_time_to_correct_it) {
-  create("ttl_seconds: 3600");
-  advance_time(1000);
-  leader = {};
-  wall_clock_ahead_s = 86'400;
-  advance_time(0);
-  advance_time(119);
-  EXPECT_TRUE(is_kept());
-  wall_clock_ahead_s = 0;
-  advance_time(2480);
-  EXPECT_TRUE(is_kept());
-  advance_time(1);
-  EXPECT_FALSE(is_kept());
-}
-
-TEST_F(jobs, a_new_leader_ignores_later_steps_of_its_wall_clock) {
-  create("ttl_seconds: 3600");
-  leader = {};
-  advance_time(0);
-  advance_time(120);
-  wall_clock_ahead_s = 86'400;
-  advance_time(3479);
-  EXPECT_TRUE(is_kept());
-  advance_time(1);
-  EXPECT_FALSE(is_kept());
-}
-
 TEST_F(jobs, expiry_is_retried_and_a_stale_expiry_is_rejected_after_the_ttl_changed) {
   create("ttl_seconds: 600");
   EXPECT_EQ(due_after(600).size(), 1U);
-  EXPECT_THAT(due_after(0), IsEmpty());
   const auto late = due_after(1);
   ASSERT_EQ(late.size(), 1U);
   ASSERT_EQ(set("fields: 63 spec { ttl_seconds: 600 }"), errc::ok);

@@ -132,21 +132,23 @@ TEST_F(repairable_replica, what_cannot_be_saved_stops_only_a_repair_without_proo
 TEST_F(repairable_replica, saved_zeroes_are_put_back_until_they_expire) {
   ASSERT_EQ(repair('a', replication::any_content), true);
   const auto saved_ms = saved_sets_in(file.directory()).at(0).time_ms;
-  expire_saved_blocks(file.directory(), saved_ms + saved_blocks_expire_ms - 1);
+  expire_saved_blocks(file.directory(), {.now_ms = 5, .held_ms = 10 * saved_blocks_expire_ms});
+  expire_saved_blocks(file.directory(), {.now_ms = 5, .held_ms = 2});  // the clock was corrected
+  expire_saved_blocks(file.directory(), {6 + saved_blocks_expire_ms, saved_blocks_expire_ms});
   EXPECT_FALSE(put_back_blocks(file.directory(), saved_ms - saved_blocks_expire_ms, file.fd()))
       << "it does not stand in for an expired set";
   ASSERT_TRUE(put_back_blocks(file.directory(), saved_ms, file.fd()));
   EXPECT_TRUE(second_range_in("data") == range_of(0));
-  expire_saved_blocks(file.directory(), saved_ms + saved_blocks_expire_ms);
+  expire_saved_blocks(file.directory(), {7 + saved_blocks_expire_ms});
   EXPECT_FALSE(put_back_blocks(file.directory(), saved_ms, file.fd()));
 }
 
-TEST_F(repairable_replica, the_saved_blocks_of_an_earlier_release_get_their_whole_time) {
+TEST_F(repairable_replica, saved_blocks_get_their_whole_time_whatever_the_date_of_their_file) {
   const auto path = file.directory() + "/overwritten.1";
   std::ofstream{path} << "old";
   std::filesystem::last_write_time(path,
                                    std::filesystem::last_write_time(path) - std::chrono::years{1});
-  expire_saved_blocks(file.directory(), unix_time_ms());
+  for (int round = 0; round < 2; ++round) expire_saved_blocks(file.directory(), {unix_time_ms()});
   EXPECT_EQ(saved_sets_in(file.directory()).size(), 1U);
 }
 

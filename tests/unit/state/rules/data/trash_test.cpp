@@ -27,7 +27,6 @@ struct trash : testing::named_disks {
   static constexpr std::int64_t day_ms = 86'400'000;
   consensus::housekeeping_controller leader;
   std::uint64_t now_ns = 0;
-  std::uint64_t last_old_index = 0;
 
   void SetUp() override {
     if (testing::tested_level() < trash_level)
@@ -82,7 +81,6 @@ struct trash : testing::named_disks {
   void run_leader(std::int64_t after_ms = 1000) {
     f.clock_ms += after_ms;
     now_ns += static_cast<std::uint64_t>(after_ms) * 1'000'000;
-    leader.update_timers(f.sm, last_old_index, {f.clock_ms, now_ns});
     for (const auto& c : leader.due(f.sm, f.clock_ms, now_ns)) f.apply_bytes(c.text());
   }
   [[nodiscard]] std::string last_event(const std::string& name = "db") const {
@@ -321,46 +319,12 @@ TEST_F(trash, files_expire_after_a_day_and_a_stale_expiry_does_not_affect_a_late
   run_leader(0);
   run_leader(day_ms - 1000);
   ASSERT_EQ(listed().items_size(), 1);
-  if (testing::tested_level() < clock_steps_level) {
-    EXPECT_EQ(code_of(run_text("trash_expire { key: '" + listed().items(0).key() + "' }")),
-              errc::invalid_state);
-  }
+  const auto expiry = "trash_expire { key: '" + listed().items(0).key() + "' }";
+  EXPECT_EQ(code_of(run_text(expiry)), errc::invalid_state);
   run_leader(1000);
+  if (testing::tested_level() < one_clock_level) run_text(expiry);  // as an older leader does
   EXPECT_EQ(to_remove(was.disks(0).id()), in_sync_nodes(was.disks(0)));
   EXPECT_EQ(code_of(undelete("force: true")), errc::not_found);
-}
-
-TEST_F(trash, a_step_of_the_wall_clock_neither_shortens_nor_extends_the_retention) {
-  if (testing::tested_level() < clock_steps_level)
-    GTEST_SKIP() << "requires a higher feature level";
-  f.clock_ms += 1000 * day_ms;
-  char ids = 'a';
-  for (const std::int64_t step_ms : {365 * day_ms, -365 * day_ms}) {
-    use_db(2, ids += 2);
-    delete_db();
-    run_leader();
-    f.clock_ms += step_ms;
-    run_leader(day_ms - 1000);
-    EXPECT_EQ(listed().items_size(), 1);
-    run_leader();
-    EXPECT_THAT(listed().items(), IsEmpty());
-  }
-}
-
-TEST_F(trash, a_restarted_leader_reads_its_wall_clock_once_after_allowing_time_to_correct_it) {
-  use_db();
-  delete_db();
-  last_old_index = UINT64_MAX;
-  f.clock_ms += 365 * day_ms;
-  run_leader(0);
-  run_leader(119'000);
-  f.clock_ms -= 364 * day_ms + day_ms / 2;  // half of the retention time has passed
-  run_leader(1000);
-  f.clock_ms += 365 * day_ms;
-  run_leader(day_ms / 2 - 121'000);
-  EXPECT_EQ(listed().items_size(), 1);
-  run_leader();
-  EXPECT_THAT(listed().items(), IsEmpty());
 }
 
 TEST_F(trash, the_image_of_an_imported_vm_stays_while_the_vm_is_in_the_trash) {
