@@ -30,6 +30,7 @@ ELSEWHERE = {
                                              "image.damaged", "snapshot.suspect", "policy.broken",
                                              "node.memory_held", "cluster.ca_expiring"},
     "integration/vm/deletion_test.py": {"trash.purged_early"},
+    "integration/cluster/clocks_test.py": {"node.clock_wrong", "cluster.deletions_held"},
     "integration/vm/maintain_test.py": {"cluster.maintenance_failed"},
     "integration/cluster/half_broken_test.py": {"node.drive_slow"},
     "integration/cluster/links_test.py": {"node.link_bad", "cluster.path_bad", "cluster.two_voters"},

@@ -10,6 +10,7 @@ SOURCE = """
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
+#include <sys/timex.h>
 #include <time.h>
 #include <unistd.h>
 static volatile long* seconds;
@@ -24,6 +25,7 @@ extern "C" int clock_gettime(clockid_t clock, timespec* now) noexcept {
   if (clock == CLOCK_REALTIME && seconds != nullptr) now->tv_sec += *seconds;
   return failed;
 }
+extern "C" int adjtimex(timex*) noexcept { return TIME_ERROR; }  // NTP does not vouch for this clock
 extern "C" time_t time(time_t* out) noexcept {
   timespec now{};
   clock_gettime(CLOCK_REALTIME, &now);

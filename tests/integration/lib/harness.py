@@ -335,7 +335,7 @@ def ctl(nodes, *words, timeout=None, env=None):
 
 
 class Cluster:
-    """The nodes of one cluster. `nodes[i]` has the id i + 1."""
+    """The nodes of one cluster. `nodes[i]` has the id i + 1. `env` may be a function of that id."""
 
     def __init__(self, directory, flags, env=None):
         self.directory, self.flags, self.env, self.nodes = directory, list(flags), env, []
@@ -352,7 +352,8 @@ class Cluster:
         """Starts another node. The first node bootstraps the cluster, and the others join it."""
         running = [n.address for n in self.running()]
         how = ["--join", ",".join(running)] if running else ["--bootstrap"]
-        node = Node(self.directory, len(self.nodes) + 1, [*self.flags, *flags], self.env)
+        number = len(self.nodes) + 1
+        node = Node(self.directory, number, [*self.flags, *flags], self.env(number) if callable(self.env) else self.env)
         node.client_env = self.client_env
         node.program = self.program
         self.nodes.append(node)

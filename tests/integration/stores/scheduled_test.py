@@ -86,7 +86,7 @@ class Scheduled(BackedUp):
 
     def set_up_site(self):
         alice = self.alice
-        # The cluster times these two on its monotonic clock, which the test cannot move.
+        # These two go by running time, which the test cannot move.
         alice.ok("cluster", "set", "--notify-after", "1s", "--keep-deleted", "5s")
         alice.ok("notify", "create", "ops", "--webhook", self.receiver.url + "/json")
         alice.ok("notify", "create", "pulse", "--heartbeat", self.receiver.url + "/pulse")

@@ -2,6 +2,7 @@
 import contextlib
 
 import checks
+from harness import eventually
 from marker_guest import NO_MARKER
 from rig import Mismatch
 from step import Refused
@@ -19,6 +20,33 @@ def power_off_and_cancel(s):
     s.rig.ok("cluster", "power-off", "--cancel")
     for vm in up:
         vm.memory, vm.passing = NO_MARKER, ("starting",)
+
+
+@operation
+def step_clocks(s):
+    """One clock, or all of them, jump beyond the time of the trash. The checks after the step miss nothing."""
+    s.settle()
+    members = [node.number for node in s.rig.members()]
+    wrong = members if s.random.random() < 0.3 else [s.random.choice(members)]
+
+    def steps():
+        return len(s.rig.read("event", "list", "--kind", "cluster.clock")["events"])
+
+    def reported():
+        return {p["node"] for p in s.rig.read("problem", "list")["problems"] if p["kind"] == "node.clock_wrong"}
+
+    before, deleted = steps(), s.rig.read("trash", "list")["vms"]
+    s.rig.script.append(f"# the clocks of nodes {wrong} are 25 hours ahead for a while")
+    for hours in (25, 0):
+        for number in wrong:
+            s.rig.clocks[number].set_ahead(hours)
+        if wrong == members:
+            before += 1
+            eventually("the cluster follows its clocks", lambda expected=before: steps() >= expected)
+        else:
+            eventually("exactly the wrong clock is reported", lambda h=hours: len(reported()) == (h != 0))
+    if [vm["id"] for vm in s.rig.read("trash", "list")["vms"]] != [vm["id"] for vm in deleted]:
+        raise Mismatch("a step of the clocks has changed the trash", str(deleted))
 
 
 @operation

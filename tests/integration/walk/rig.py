@@ -15,6 +15,7 @@ import guests
 import lan
 import marker_guest
 import restic
+from clock import Clock
 from disk import FailingFiles
 from harness import BIN, Cluster, Current, Node, environment, eventually
 from session import Session
@@ -65,7 +66,9 @@ class Rig:
         self.has_reflinks = mount_xfs(self.directory / "ssd")
         self.restic = restic.Restic(directory)
         self.failing = FailingFiles(directory)
-        self.cluster = Cluster(directory, NODE_FLAGS, {**self.restic.env, **self.failing.env, **browser})
+        self.clocks = {}  # by node id
+        self.cluster = Cluster(directory, NODE_FLAGS, lambda number: {
+            **self.restic.env, **self.failing.env, **browser, **self.clock_env(number)})
         self.removed = set()  # node ids
         self.session = None
         if self.has_own_network:
@@ -74,6 +77,9 @@ class Rig:
                                f'exec setpriv --keep-groups --regid $(({FIRST_GROUP} + $3)) "{BIN}" "$@"\n')
             wrapper.chmod(0o755)
             self.cluster.program = str(wrapper)
+
+    def clock_env(self, number):
+        return self.clocks.setdefault(number, Clock(self.directory, f"clock{number}")).env
 
     def start(self):
         Current.uses_init = True  # also when the walk runs as a program
