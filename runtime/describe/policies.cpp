@@ -85,8 +85,7 @@ std::string policy_sentence(const reason& why, const std::string& cause) {
     case reason::POLICY_SKIPPED:
       return switch_skipped_text(why);
     case reason::CLOCK_PUT_BACK:
-      return "its schedule was reset to the current date: the leader's clock was set back by more "
-             "than a day";
+      return "its schedule was reset, because the time was set back to before its last run";
     case reason::BACKED_UP:
       return backed_up_text(why);
     case reason::BACKUP_FAILED:

@@ -447,8 +447,7 @@ std::vector<std::pair<reason, std::string>> policy_texts() {
       {by(reason::POLICY_SKIPPED, {pb::Policy::START, unplaceable_code}),
        "not started by policy nightly: no node can take it"},
       {by(reason::CLOCK_PUT_BACK),
-       "its schedule was reset to the current date: the leader's clock was set back by more than a "
-       "day"},
+       "its schedule was reset, because the time was set back to before its last run"},
       {make_reason(reason::BACKED_UP, {1U << 30U, 1U << 20U, 180'000}, {"nightly"}),
        "backed up by policy nightly in 3 min: 1G; the backup store grew by 1M"},
       {make_reason(reason::BACKED_UP, {1U << 30U, 1U << 20U, 9'000}, {"nightly", "it has grown"}),
