@@ -24,29 +24,35 @@ def power_off_and_cancel(s):
 
 @operation
 def step_clocks(s):
-    """One clock, or all of them, jump beyond the time of the trash. The checks after the step miss nothing."""
+    """One clock jumps beyond the time of the trash, or all jump by less than it takes for a policy to be due."""
     s.settle()
     members = [node.number for node in s.rig.members()]
-    wrong = members if s.random.random() < 0.3 else [s.random.choice(members)]
+    wrong, hours = (members, 5) if s.random.random() < 0.3 else ([s.random.choice(members)], 25)
 
     def steps():
         return len(s.rig.read("event", "list", "--kind", "cluster.clock")["events"])
 
     def reported():
-        return {p["node"] for p in s.rig.read("problem", "list")["problems"] if p["kind"] == "node.clock_wrong"}
+        return [p["key"] for p in s.rig.read("problem", "list")["problems"] if p["kind"] == "node.clock_wrong"]
 
-    before, deleted = steps(), s.rig.read("trash", "list")["vms"]
-    s.rig.script.append(f"# the clocks of nodes {wrong} are 25 hours ahead for a while")
-    for hours in (25, 0):
+    def deadlines():
+        deleted = s.rig.read("trash", "list")["vms"]
+        return {vm["id"]: vm["kept_until_ms"] / 3_600_000 for vm in deleted if vm["kept_until_ms"]}
+
+    before = deadlines()
+    s.rig.script.append(f"# the clocks of nodes {wrong} are {hours} hours ahead for a while")
+    for ahead in (hours, 0):
+        known_steps = steps()
         for number in wrong:
-            s.rig.clocks[number].set_ahead(hours)
+            s.rig.clocks[number].set_ahead(ahead)
         if wrong == members:
-            before += 1
-            eventually("the cluster follows its clocks", lambda expected=before: steps() >= expected)
+            eventually("the cluster follows its clocks", lambda known=known_steps: steps() > known)
         else:
-            eventually("exactly the wrong clock is reported", lambda h=hours: len(reported()) == (h != 0))
-    if [vm["id"] for vm in s.rig.read("trash", "list")["vms"]] != [vm["id"] for vm in deleted]:
-        raise Mismatch("a step of the clocks has changed the trash", str(deleted))
+            keys = [f"node/{wrong[0]}/clock"] if ahead else []
+            eventually("exactly the wrong clock is reported", lambda expected=keys: reported() == expected)
+        moved = {key: round(hour - before[key]) for key, hour in deadlines().items()}
+        if moved != dict.fromkeys(before, ahead if wrong == members else 0):
+            raise Mismatch("a step of the clocks has changed the time that the trash has left", str(moved))
 
 
 @operation
