@@ -21,6 +21,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "messages/unique_fd.hpp"
 #include "metrics/registry.hpp"
+#include "runtime/base/os/thread_watch.hpp"
 #include "runtime/net/tls/tls_directory.hpp"
 
 namespace blixard::actors {
@@ -36,6 +37,10 @@ class enrollment final : public enrollment_actor::base {
   enrollment(caf::actor_config& config, const links& to, const shared_info& info);
 
   behavior_type make_behavior() override;
+  resume_result resume(caf::execution_unit* unit, std::size_t messages) override {
+    const thread_watch watch{"blixard-enroll"};
+    return enrollment_actor::base::resume(unit, messages);
+  }
 
  private:
   struct pending_join {

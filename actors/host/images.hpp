@@ -16,6 +16,7 @@
 #include "actors/links.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "metrics/registry.hpp"
+#include "runtime/base/os/thread_watch.hpp"
 #include "runtime/consensus/controllers/proposal_throttle.hpp"
 #include "runtime/images/image_store.hpp"
 #include "runtime/net/routing/buffer_pool.hpp"
@@ -32,6 +33,10 @@ class image_manager final : public images_actor::base {
                 images::image_store& image_store);
 
   behavior_type make_behavior() override;
+  resume_result resume(caf::execution_unit* unit, std::size_t messages) override {
+    const thread_watch watch{"blixard-images"};
+    return images_actor::base::resume(unit, messages);
+  }
 
  private:
   void answer(const local_query& q);

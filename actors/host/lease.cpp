@@ -7,6 +7,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/host_clock.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/consensus/member/lease_codec.hpp"
 
 namespace blixard::actors {
@@ -46,6 +47,7 @@ void lease_keeper::set_terms(const lease_terms& terms) {
 }
 
 void lease_keeper::tick() {
+  stuck_ = worker::check_all(monotonic_ms());
   const auto leader = info_.flags->leader();
   const auto now = vm::boottime_ns();
   if (lease_.should_request(leader, now))
@@ -63,6 +65,7 @@ void lease_keeper::tick() {
 host_report lease_keeper::report(std::uint64_t now_ns) const {
   host_report out;
   out.clock = read_host_clock();
+  out.stuck = stuck_;
   if (const auto view = info_.links.load()) out.paths = view->paths;
   out.paths.is_unsteady = out.paths.is_unsteady || contact_.is_unsteady(now_ns);
   if (const auto raft = info_.raft.load()) {

@@ -39,6 +39,7 @@ class lease_keeper final : public hosted<lease_actor::base> {
   consensus::leader_contact contact_;
   lease_terms terms_;
   bool had_lease_ = false;
+  stuck_worker stuck_;
   metrics::gauge remaining_;
 };
 

@@ -49,15 +49,6 @@ tl::expected<pb::Command, error> extract_command(const pb::Query& q, const std::
 
 }  // namespace
 
-dry_runs::~dry_runs() {
-  {
-    const std::lock_guard guard(lock_);
-    stopping_ = true;
-  }
-  changed_.notify_one();
-  if (thread_.joinable()) thread_.join();
-}
-
 std::optional<error> dry_runs::begin(const origin& from, const pb::Query& q,
                                      const state::machine& machine) {
   const auto overloaded =
@@ -85,30 +76,22 @@ std::optional<error> dry_runs::begin(const origin& from, const pb::Query& q,
   if (!waiting_.has_capacity(q.who().name()) ||
       waiting_commands_ + run.commands.size() > commands_max)
     return overloaded;
+  if (auto posted = worker_.post([this] { run_next(); }); !posted) return std::move(posted.error());
   waiting_commands_ += run.commands.size();
   waiting_.push(q.who().name(), std::move(run));
-  if (!thread_.joinable()) thread_ = std::thread([this, router = to_.router] { work(router); });
-  changed_.notify_one();
   return std::nullopt;
 }
 
-std::optional<dry_runs::queued_run> dry_runs::next() {
+void dry_runs::run_next() {
   std::unique_lock guard(lock_);
-  changed_.wait(guard, [this] { return stopping_ || !waiting_.empty(); });
-  if (stopping_) return std::nullopt;
-  std::optional<queued_run> out = waiting_.pop();
-  waiting_commands_ -= out->commands.size();
-  return out;
-}
-
-void dry_runs::work(const router_actor& router) {
-  while (auto wanted = next()) {
-    if (wanted->from.is_late(net::monotonic_ns())) continue;
-    auto answer = wanted->is_list ? std::move(wanted->copy).dry_run(wanted->commands)
-                                  : std::move(wanted->copy).dry_run(wanted->commands.front());
-    answer.set_node(info_.self.value());
-    post(router, answers{{{wanted->from, answer_frame(wanted->from.request, answer)}}});
-  }
+  auto wanted = waiting_.pop();
+  waiting_commands_ -= wanted.commands.size();
+  guard.unlock();
+  if (wanted.from.is_late(net::monotonic_ns())) return;
+  auto answer = wanted.is_list ? std::move(wanted.copy).dry_run(wanted.commands)
+                               : std::move(wanted.copy).dry_run(wanted.commands.front());
+  answer.set_node(info_.self.value());
+  post(to_.router, answers{{{wanted.from, answer_frame(wanted.from.request, answer)}}});
 }
 
 }  // namespace blixard::actors

@@ -1,19 +1,19 @@
 // Dry runs: computes the answer that a command would get by applying it to a copy of the state.
 //
 // A run can have many commands, so a single thread runs one at a time, off the I/O loop. The thread
-// starts with the first dry run. Users are served round-robin.
+// starts with the node, because the preview of a deletion must work on a host that has no more.
+// Users are served round-robin.
 #pragma once
 
-#include <condition_variable>
 #include <cstddef>
 #include <mutex>
 #include <optional>
-#include <thread>
 #include <vector>
 
 #include "actors/links.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/fair_queue.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/state/tables/machine.hpp"
 
 namespace blixard::actors {
@@ -24,11 +24,11 @@ class dry_runs {
   static constexpr std::size_t waiting_max = 4 * per_user_max;
   static constexpr std::size_t commands_max = 100'000;  // in all runs that are waiting
 
-  dry_runs(const links& to, const shared_info& info) : to_(to), info_(info) {}
+  dry_runs(const links& to, const shared_info& info) : to_(to), info_(info) {
+    (void)worker_.post([] {});
+  }
   /// Dry runs that are still queued get no answer.
-  ~dry_runs();
-  dry_runs(const dry_runs&) = delete;
-  dry_runs& operator=(const dry_runs&) = delete;
+  void stop() { worker_.stop(); }
 
   /// Queues the dry run in `q` (pb::Query.trial or trials); its answer is sent to the router later.
   /// Returns an error if the dry run is rejected immediately.
@@ -42,17 +42,14 @@ class dry_runs {
     bool is_list = false;  // from pb::Query.trials
     state::machine copy;
   };
-  [[nodiscard]] std::optional<queued_run> next();
-  void work(const router_actor& router);
+  void run_next();
 
   const links& to_;
   const shared_info& info_;
   std::mutex lock_;
-  std::condition_variable changed_;
   fair_queue<queued_run> waiting_{per_user_max, waiting_max};  // guarded by lock_
   std::size_t waiting_commands_ = 0;                           // guarded by lock_
-  bool stopping_ = false;                                      // guarded by lock_
-  std::thread thread_;
+  worker worker_{"blixard-dry-run", {.queued = waiting_max + 1}};
 };
 
 }  // namespace blixard::actors

@@ -8,7 +8,6 @@
 #include "actors/frames.hpp"
 #include "actors/host/disk_updates.hpp"
 #include "actors/node_state/backup_runs.hpp"
-#include "actors/node_state/snapshot_worker.hpp"
 #include "actors/node_state/status.hpp"
 #include "actors/watchdog.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -81,6 +80,11 @@ node_state::~node_state() {
   if (info_.is_exiting.load(std::memory_order_relaxed)) leak_at_exit(replica_.take_state());
 }
 
+void node_state::on_exit() {
+  snapshots_.stop();
+  reader_.stop();
+}
+
 node_state::behavior_type node_state::make_behavior() {
   return {
       [this](committed& batch) { apply(batch); },
@@ -91,7 +95,8 @@ node_state::behavior_type node_state::make_behavior() {
       [this](const take_snapshot& t) {
         // Taking the view is O(1). Another thread encodes it and passes the result to the WAL
         // actor.
-        spawn_snapshot_encoder(system(), info_, to_.wal, machine_.view(), {info_.cluster, t.conf});
+        start_snapshot_encoder(snapshots_, system(), info_, to_.wal, machine_.view(),
+                               {info_.cluster, t.conf});
       },
       [this](tick_atom) { tick(); },
       [this](const status_query& q) { reader_.cluster_status(q); },
@@ -122,7 +127,9 @@ void node_state::switch_machine(machine_loaded& m) {
   caf::anon_send(loader, std::move(m));  // the loader frees the old state machine
 }
 
-void node_state::load(const snapshot& s) { spawn_snapshot_loader(system(), info_, this, s.data); }
+void node_state::load(const snapshot& s) {
+  start_snapshot_loader(snapshots_, system(), info_, this, s.data);
+}
 
 void node_state::entry_applied(const entry&) {
   ++applied_;

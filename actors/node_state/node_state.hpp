@@ -17,6 +17,7 @@
 #include "actors/hosted.hpp"
 #include "actors/links.hpp"
 #include "actors/node_state/event_log.hpp"
+#include "actors/node_state/snapshot_worker.hpp"
 #include "actors/node_state/state_metrics.hpp"
 #include "actors/node_state/state_reader.hpp"
 #include "runtime/consensus/controllers/controllers.hpp"
@@ -45,6 +46,7 @@ class node_state final : public hosted<state_actor::base>,
   ~node_state() override;
 
   behavior_type make_behavior() override;
+  void on_exit() override;
 
  private:
   // consensus::state_replica::listener
@@ -112,6 +114,7 @@ class node_state final : public hosted<state_actor::base>,
   event_log event_log_{info_.self, {}};
   net::loop* loop_;
   const std::function<void(const state::inventory&)> on_nodes_;
+  worker snapshots_{"blixard-state", snapshot_threads};
 };
 
 }  // namespace blixard::actors

@@ -6,7 +6,6 @@
 #include <array>
 
 #include "actors/frames.hpp"
-#include "actors/host/port_probe.hpp"
 #include "actors/host/remote_console.hpp"
 #include "actors/node_state/backup_runs.hpp"
 #include "actors/node_state/explanation.hpp"
@@ -22,6 +21,7 @@
 #include "runtime/net/io/loop.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
 #include "runtime/net/tls/token.hpp"
+#include "runtime/network/host/host_network.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/vm_files.hpp"
@@ -531,12 +531,15 @@ void state_reader::explain_reach(const origin& from, const pb::Query& q, const f
                            ", which runs the VM, does not respond");
   if (!local_vm_or_forward(from, vm, "it is not listening on any port", frame)) return;
   if (info_.network == nullptr) return answer(from, a);
-  if (port_probes_->load() >= port_probe::concurrent_max)
-    return answer_untested("this node is already testing as many ports as it can; try again");
-  port_probes_->fetch_add(1);
-  system_.spawn<port_probe, caf::detached>(
-      to_, *info_.network, from, std::move(a),
-      port_probe::target{*address, static_cast<std::uint16_t>(wanted.port())}, port_probes_);
+  const auto port = static_cast<std::uint16_t>(wanted.port());
+  const auto started = port_probes_.start([this, from, a, address = *address, port] mutable {
+    a.mutable_lines()->add_lines(info_.network->probe_port(address, port));
+    post(to_.router, answers{{{from, answer_frame(from.request, a)}}});
+  });
+  if (started) return;
+  answer_untested(started.error().code == errc::overloaded
+                      ? "this node is already testing as many ports as it can; try again"
+                      : started.error().message);
 }
 
 /// Answers with the VM's output on its current node, preceded by its last output on the previous

@@ -8,7 +8,6 @@
 // briefly.
 #pragma once
 
-#include <atomic>
 #include <caf/actor_system.hpp>
 #include <functional>
 #include <memory>
@@ -24,6 +23,7 @@
 #include "actors/node_state/read_scheduler.hpp"
 #include "actors/node_state/state_metrics.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/state/tables/machine.hpp"
 
 namespace blixard::actors {
@@ -41,6 +41,13 @@ class state_reader {
         metrics_(metrics),
         machine_(machine),
         reads_(std::move(accepts_answers)) {}
+
+  /// Ends the work on other threads. It sends messages, so it must not outlive the actor.
+  void stop() {
+    dry_runs_.stop();
+    port_probes_.stop();
+    sign_ins_.stop();
+  }
 
   /// Serves linearizable reads whose index has been applied.
   void read(const ready_reads& r);
@@ -158,8 +165,8 @@ class state_reader {
   dry_runs dry_runs_{to_, info_};
   const std::shared_ptr<latest_survey> survey_ = std::make_shared<latest_survey>();
   problem_monitor problems_{to_, info_, machine_};
-  const std::shared_ptr<std::atomic<int>> port_probes_ = std::make_shared<std::atomic<int>>(0);
-  const std::shared_ptr<std::atomic<int>> sign_ins_ = std::make_shared<std::atomic<int>>(0);
+  worker port_probes_{"blixard-port", {.threads = 16}};
+  worker sign_ins_{"blixard-sign-in", {.threads = 8}};  // they need no credentials
 };
 
 }  // namespace blixard::actors

@@ -26,6 +26,7 @@
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/secret_prompt.hpp"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
@@ -139,10 +140,13 @@ std::vector<probe_result> probe_members(const surviving_state& r,
                                         const std::shared_ptr<net::tls_credentials>& tls) {
   const auto others = consensus::other_nodes_in(r);
   std::vector<probe_result> out;
+  worker probes{"blixard-probe", {.threads = parallel_probes}};
   for (std::size_t first = 0; first < others.size(); first += parallel_probes) {
     std::vector<std::future<probe_result>> some;
-    for (std::size_t i = first; i < std::min(first + parallel_probes, others.size()); ++i)
-      some.push_back(std::async(std::launch::async, probe_member, others[i], r.owner.cluster, tls));
+    for (std::size_t i = first; i < std::min(first + parallel_probes, others.size()); ++i) {
+      const auto probe = [&, i] { return probe_member(others[i], r.owner.cluster, tls); };
+      some.push_back(probes.ask(probe, [&](const error&) { return probe(); }));
+    }
     for (auto& one : some) out.push_back(one.get());
   }
   return out;

@@ -1,7 +1,6 @@
 #include "apps/node/member_search.hpp"
 
 #include <spdlog/spdlog.h>
-#include <sys/prctl.h>
 
 #include <algorithm>
 #include <chrono>
@@ -25,37 +24,17 @@ member_search::member_search(const actors::shared_info& info, std::vector<endpoi
     : info_(info),
       candidates_(std::move(places)),
       identity_(std::move(as)),
-      on_found_(std::move(found)),
-      thread_([this] { run(); }) {}
-
-member_search::~member_search() {
-  {
-    const std::lock_guard guard(lock_);
-    stopping_ = true;
-  }
-  changed_.notify_one();
-  thread_.join();
+      on_found_(std::move(found)) {
+  worker_.start_or_retry([this] { run(); });
 }
 
 void member_search::run() {
-  prctl(PR_SET_NAME, "blixard-search");
   do {
     const auto links = info_.links.load();
     if (!links) continue;
     search(*links);
     log_advice(*links);
-  } while (wait());
-}
-
-/// Sleeps until the next search. Returns false if the thread should stop.
-bool member_search::wait() {
-  std::unique_lock guard(lock_);
-  return !changed_.wait_for(guard, search_interval, [this] { return stopping_; });
-}
-
-bool member_search::is_stopping() {
-  const std::lock_guard guard(lock_);
-  return stopping_;
+  } while (worker_.sleep(search_interval));
 }
 
 void member_search::search(const actors::link_view& links) {
@@ -65,7 +44,7 @@ void member_search::search(const actors::link_view& links) {
     const auto where = net::address::parse(to_string(place));
     const auto is_present = [&](const auto& l) { return l.connected && l.where == *where; };
     if (!where || std::ranges::any_of(links.links, is_present)) continue;
-    if (is_stopping()) return;
+    if (worker_.is_stopping()) return;
     const node_id who = probe_node_id(place, identity_);
     if (std::ranges::any_of(links.links,
                             [&](const auto& l) { return l.node == who && !l.connected; }))

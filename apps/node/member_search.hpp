@@ -6,15 +6,13 @@
 // each.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
-#include <mutex>
-#include <thread>
 #include <vector>
 
 #include "actors/links.hpp"
 #include "apps/node/duplicate_check.hpp"
+#include "runtime/base/os/worker.hpp"
 
 namespace blixard::apps {
 
@@ -27,15 +25,9 @@ class member_search {
   /// search thread.
   member_search(const actors::shared_info& info, std::vector<endpoint> places, probe_identity as,
                 found_fn found);
-  /// Blocks for at most a second, and usually not at all.
-  ~member_search();
-  member_search(const member_search&) = delete;
-  member_search& operator=(const member_search&) = delete;
 
  private:
   void run();
-  [[nodiscard]] bool wait();
-  [[nodiscard]] bool is_stopping();
   void search(const actors::link_view& links);
   void log_advice(const actors::link_view& links);
 
@@ -45,10 +37,7 @@ class member_search {
   const found_fn on_found_;
   std::uint64_t leaderless_since_ns_ = 0;  // 0 while there is a leader
   std::uint64_t advised_ns_ = 0;
-  std::mutex lock_;
-  std::condition_variable changed_;
-  bool stopping_ = false;  // guarded by lock_
-  std::thread thread_;
+  worker worker_{"blixard-search"};  // a stop takes at most a second
 };
 
 }  // namespace blixard::apps

@@ -5,7 +5,7 @@
 //   I/O loop        transport; router, Raft, node-state, cache and lease actors
 //   WAL loop        WAL actor
 //   CAF scheduler   planner, VM and REPL actors
-//   other threads   VM supervisor, HTTP server (one for the metrics, one for the API and web UI)
+//   workers         the VM supervisor, the HTTP servers and all other blocking work
 #include "apps/node/node.hpp"
 
 #include <fmt/format.h>
@@ -21,7 +21,6 @@
 #include <array>
 #include <deque>
 #include <filesystem>
-#include <future>
 #include <nlohmann/json.hpp>
 #include <thread>
 
@@ -69,6 +68,8 @@
 #include "runtime/base/os/log.hpp"
 #include "runtime/base/os/service_manager.hpp"
 #include "runtime/base/os/stop_signals.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/cli/shell/shell.hpp"
 #include "runtime/disks/io/receiver.hpp"
 #include "runtime/guard/process/cgroup.hpp"
@@ -203,8 +204,8 @@ class node {
   std::unique_ptr<replacement_check> replacement_check_;
   std::optional<kvm_watch> kvm_watch_;
   std::unique_ptr<member_search> search_;
-  std::thread loop_thread_;
-  std::thread wal_thread_;
+  worker loop_thread_{"blixard-io"};
+  worker wal_thread_{"blixard-wal"};
 };
 
 start_result<void> node::load_certificates() {
@@ -558,12 +559,9 @@ int node::wait_for_stop() {
   return 0;
 }
 
-std::thread run_loop(net::loop& loop, const char* name) {
-  return std::thread([&loop, name] {
-    prctl(PR_SET_NAME, name);
-    prctl(PR_SET_TIMERSLACK, 1);
-    loop.run();
-  });
+void run_loop(net::loop& loop, worker& on) {
+  const auto started = on.start([&loop] { loop.run(); });  // it inherits the timer slack
+  if (!started) fatal(static_cast<int>(exit_code::no_space), started.error().message);
 }
 
 void node::stop() {
@@ -584,7 +582,7 @@ void node::stop() {
   pools_.stop();
   images_->stop();
   loop_->post([this] { io_->shutdown(500, [this] { loop_->stop(); }); });
-  loop_thread_.join();
+  loop_thread_.stop();
   info_.is_exiting.store(true, std::memory_order_relaxed);
   // Hosted actors exit on the loop, so keep running it until they have handled their last message.
   const auto send_exit = [](const auto& actor) {
@@ -602,7 +600,7 @@ void node::stop() {
     std::this_thread::sleep_for(1ms);
   }
   wal_loop_->stop();
-  wal_thread_.join();
+  wal_thread_.stop();
   repl_ = nullptr;
   links_ = {};
   system_->await_all_actors_done();
@@ -617,14 +615,13 @@ int node::run() {
       return static_cast<int>(exit_code::configuration);
     }
   }
-  // Probing the accelerator is slow, so it runs while the node reads its disk and joins the
-  // cluster.
-  auto qemu = std::async(std::launch::async, [] { (void)vm::detect_qemu(); });
+  // Probing the accelerator is slow, so it runs while the node reads its disk and joins.
+  worker qemu{"blixard-probe"};
+  (void)qemu.start([] { (void)vm::detect_qemu(); });
   // Join last: once admitted, the node counts as a member even if the rest of its startup fails.
   for (auto step : {&node::load_certificates, &node::open, &node::open_lease, &node::start_metrics,
                     &node::listen_for_http, &node::start_vms, &node::join_if_needed}) {
     if (auto done = (this->*step)(); !done) {
-      qemu.wait();
       spdlog::error("{}", done.error().message);
       if (done.error().code >= 3)
         print_event(
@@ -632,7 +629,7 @@ int node::run() {
       return done.error().code;
     }
   }
-  qemu.wait();
+  qemu.stop();
   for (auto& b : bind_io(registry_, *io_, pool_, *inbound_)) bindings_.push_back(std::move(b));
   spawn();
   auto started = images_->start(disk_.cluster);
@@ -642,8 +639,8 @@ int node::run() {
   await_former_members();
   start_timers();
   start_heartbeats();
-  loop_thread_ = run_loop(*loop_, "blixard-io");
-  wal_thread_ = run_loop(*wal_loop_, "blixard-wal");
+  run_loop(*loop_, loop_thread_);
+  run_loop(*wal_loop_, wal_thread_);
   if (http_) http_->start();
   search_ = std::make_unique<member_search>(
       info_, config_.join, probe_identity{disk_.cluster, tls_},
@@ -674,8 +671,10 @@ int run_node(const node_config& config) {
     fatal(static_cast<int>(exit_code::invariant), "an invariant is broken: " + what);
   });
   std::set_terminate([] {  // an exception escaped from a thread or a loop callback
-    fatal(static_cast<int>(exit_code::invariant),
-          "uncaught exception: " + actors::text_of(std::current_exception()));
+    const auto what = actors::text_of(std::current_exception());
+    if (what == system_text(EAGAIN))  // CAF or the signal handler got no thread at startup
+      fatal(static_cast<int>(exit_code::no_space), worker::no_thread("the node", EAGAIN).message);
+    fatal(static_cast<int>(exit_code::invariant), "uncaught exception: " + what);
   });
   const vm::vm_controllers controllers;  // forks, so it must precede all threads
   if (!controllers.group().empty()) {

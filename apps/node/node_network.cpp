@@ -14,11 +14,11 @@
 #include <cstring>
 #include <fstream>
 #include <optional>
-#include <thread>
 
 #include "messages/schema/cluster.pb.h"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/capabilities.hpp"
+#include "runtime/guard/shared/tap.hpp"
 #include "runtime/network/host/conflicts.hpp"
 #include "runtime/network/plan/cloud_metadata.hpp"
 #include "runtime/network/plan/tools.hpp"
@@ -149,16 +149,6 @@ void forward_tunnel_port(const network::uplink& by, network::host& here, node_ne
   spdlog::warn("VMs on this host and on other hosts cannot reach each other: {}", why);
 }
 
-/// Runs `what` in the network namespace of the VMs.
-template <class What>
-void run_in_namespace(const std::shared_ptr<network::private_namespace>& space, What what) {
-  if (!space) return what();
-  std::thread{[&] {
-    space->attach_thread();
-    what();
-  }}.join();
-}
-
 bool offers_backend(const node_config& config, const char* backend) {
   return config.backends.empty() ||
          std::ranges::find(config.backends, backend) != config.backends.end();
@@ -235,8 +225,10 @@ node_network open_vm_network(const node_config& config, const std::string& adver
   node_network out;
   out.is_alone = alone;
   std::optional<tl::expected<network::reconciler, error>> made;
-  run_in_namespace(*space,
-                   [&] { made.emplace(acquire_network(config, alone, advertise, here, out)); });
+  const auto entered = vm::run_in_namespace(*space ? (*space)->path() : "", [&] {
+    made.emplace(acquire_network(config, alone, advertise, here, out));
+  });
+  if (!entered) made.emplace(tl::unexpected(entered.error()));
   auto& reconciler = *made;
   if (!reconciler) {
     spdlog::log(config.network == "routed" ? spdlog::level::warn : spdlog::level::info,

@@ -4,8 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
 
 #include "apps/version.hpp"
 #include "messages/limits.hpp"
@@ -109,20 +107,17 @@ std::string settings_text(const node_config& config) {
 
 kvm_watch::kvm_watch(std::shared_ptr<const pb::Node> self, atomic_value<pb::Node>& update) {
   if (!self->has_qemu() || self->accelerator() == "kvm" || vm::detect_qemu().is_forced) return;
-  thread_ = std::jthread{[self = std::move(self), &update](const std::stop_token& stop) {
+  worker_.start_or_retry([this, self = std::move(self), &update] {
     using namespace std::chrono_literals;
-    std::mutex mutex;
-    std::condition_variable_any never;
-    std::unique_lock lock{mutex};
     for (std::chrono::seconds pause = 5s;; pause = std::min<std::chrono::seconds>(2 * pause, 1h)) {
-      if (never.wait_for(lock, stop, pause, [&] { return stop.stop_requested(); })) return;
+      if (!worker_.sleep(pause)) return;
       if (vm::find_kvm_again()) break;
     }
     spdlog::info("KVM works now: VMs use it from their next start");
     auto next = std::make_shared<pb::Node>(*self);
     describe_qemu(*next);
     update.store(std::move(next));
-  }};
+  });
 }
 
 }  // namespace blixard::apps

@@ -4,13 +4,13 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "apps/node/node_network.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/config/config.hpp"
 #include "runtime/base/os/atomic_value.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/vm/host/host.hpp"
 
 namespace blixard::apps {
@@ -36,7 +36,7 @@ class kvm_watch {
   kvm_watch(std::shared_ptr<const pb::Node> self, atomic_value<pb::Node>& update);
 
  private:
-  std::jthread thread_;
+  worker worker_{"blixard-kvm"};
 };
 
 }  // namespace blixard::apps

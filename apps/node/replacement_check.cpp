@@ -1,7 +1,6 @@
 #include "apps/node/replacement_check.hpp"
 
 #include <spdlog/spdlog.h>
-#include <sys/prctl.h>
 
 #include <algorithm>
 #include <chrono>
@@ -86,23 +85,15 @@ replacement_check::replacement_check(const actors::shared_info& info, std::uint6
       address_(std::move(address)),
       name_(std::move(name)),
       tls_(std::move(tls)),
-      on_found_(std::move(found)),
-      thread_([this] { run(); }) {}
-
-replacement_check::~replacement_check() {
-  {
-    const std::lock_guard guard(lock_);
-    stopping_ = true;
-  }
-  changed_.notify_one();
-  thread_.join();
+      on_found_(std::move(found)) {
+  worker_.start_or_retry([this] { run(); });
 }
 
 void replacement_check::run() {
-  prctl(PR_SET_NAME, "blixard-succ");
   bool was_isolated = false;
   std::optional<std::string> recorded;  // a witness's addresses, as the cluster has them
-  for (std::uint64_t round = 0, next_attempt = 0; wait(); ++round) {
+  for (std::uint64_t round = 0, next_attempt = 0; worker_.sleep(replacement_poll_interval);
+       ++round) {
     const bool isolated = is_isolated();
     if (info_.witness && !isolated && round >= next_attempt) {
       const auto addresses = network::host_addresses_from(network::read_link_addresses(), {});
@@ -114,12 +105,6 @@ void replacement_check::run() {
     if (!std::exchange(was_isolated, isolated) || !isolated) continue;
     if (const auto why = query_members(); !why.empty()) return on_found_(why);
   }
-}
-
-/// Sleeps until the next check. Returns false if the thread should stop.
-bool replacement_check::wait() {
-  std::unique_lock guard(lock_);
-  return !changed_.wait_for(guard, replacement_poll_interval, [this] { return stopping_; });
 }
 
 bool replacement_check::is_isolated() const {
@@ -145,10 +130,7 @@ std::string replacement_check::query_members() {
   who.mutable_node_show()->set_id(info_.self.value());
   const auto question = to_slice(who);
   for (const auto& l : links->links) {
-    {
-      const std::lock_guard guard(lock_);
-      if (stopping_) return {};
-    }
+    if (worker_.is_stopping()) return {};
     const auto where = parse_endpoint(l.where.to_string());
     if (!where) continue;
     const auto answer = query_member(*where, {info_.cluster, tls_}, question);

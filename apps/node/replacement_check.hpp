@@ -34,15 +34,13 @@
 //   register. The other hosts keep their guests away from those addresses.
 #pragma once
 
-#include <condition_variable>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
-#include <thread>
 
 #include "actors/links.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
 
@@ -76,14 +74,9 @@ class replacement_check {
   replacement_check(const actors::shared_info& info, std::uint64_t disk, std::string address,
                     std::string name, std::shared_ptr<net::tls_credentials> tls,
                     std::function<void(const std::string&)> found);
-  /// Blocks for at most three seconds, and usually not at all.
-  ~replacement_check();
-  replacement_check(const replacement_check&) = delete;
-  replacement_check& operator=(const replacement_check&) = delete;
 
  private:
   void run();
-  [[nodiscard]] bool wait();
   [[nodiscard]] bool is_isolated() const;
   /// Returns why this node is no longer a member, or an empty string if no member reports that.
   [[nodiscard]] std::string query_members();
@@ -97,10 +90,7 @@ class replacement_check {
   const std::string name_;
   const std::shared_ptr<net::tls_credentials> tls_;
   const std::function<void(const std::string&)> on_found_;
-  std::mutex lock_;
-  std::condition_variable changed_;
-  bool stopping_ = false;  // guarded by lock_
-  std::thread thread_;
+  worker worker_{"blixard-succ"};  // a stop takes at most three seconds
 };
 
 }  // namespace blixard::apps

@@ -1,16 +1,15 @@
 #include "runtime/api/server.hpp"
 
 #include <sys/epoll.h>
-#include <sys/prctl.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <map>
-#include <thread>
 #include <utility>
 
 #include "runtime/api/connection.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/net/io/socket.hpp"
 #include "runtime/net/tls/tls_credentials.hpp"
 
@@ -46,8 +45,7 @@ class server::listener final : net::io_handler {
   }
 
   void start() {
-    thread_ = std::thread([this] {
-      prctl(PR_SET_NAME, "blixard-http");
+    thread_.start_or_retry([this] {
       loop_.run();
       connections_.clear();
       loop_.unwatch(fd_.get());
@@ -57,7 +55,7 @@ class server::listener final : net::io_handler {
 
   void stop() {
     loop_.stop();
-    if (thread_.joinable()) thread_.join();
+    thread_.stop();
   }
 
   [[nodiscard]] const net::address& address() const noexcept { return address_; }
@@ -186,7 +184,7 @@ class server::listener final : net::io_handler {
   net::timer_id tick_timer_;
   std::uint64_t renew_at_ns_ = 0;
   std::string certificate_problem_;  // the last one logged
-  std::thread thread_;
+  worker thread_{"blixard-http"};
 };
 
 tl::expected<std::unique_ptr<server>, error> server::open(server_options options,

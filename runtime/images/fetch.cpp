@@ -16,6 +16,7 @@
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/disks/files/change_file.hpp"
 #include "runtime/disks/files/disk_view.hpp"
@@ -103,8 +104,10 @@ class transfer {
     if (!r) return fail(r.error());
     const auto chunk = chunk_in(*r);
     if (!chunk) return fail(parse_error(*r));
-    if (from_.limit != nullptr)
+    if (from_.limit != nullptr) {
+      const thread_watch::idle waiting;
       std::this_thread::sleep_for(from_.limit->reserve(chunk->data.size()));
+    }
     const auto end = at + length;
     const bool is_hole = chunk->data.empty() && chunk->offset >= end;
     const bool fits =
@@ -159,8 +162,8 @@ class transfer {
 class background_hash {
  public:
   background_hash(int fd, std::uint64_t size, digest_kind kind)
-      : result_(std::async(std::launch::async | std::launch::deferred,
-                           [=, this] { return run(fd, size, kind); })) {}
+      : task_([=, this] { return run(fd, size, kind); }),
+        has_thread_(worker_.start([this] { task_(); })) {}
   ~background_hash() { written(cancelled); }
   background_hash(const background_hash&) = delete;
   background_hash& operator=(const background_hash&) = delete;
@@ -172,6 +175,7 @@ class background_hash {
   }
   /// Waits for the digest. Precondition: the whole file has been reported as written.
   tl::expected<std::string, error> end(const progress_fn& progress) {
+    if (!has_thread_) task_();
     while (result_.wait_for(std::chrono::milliseconds{poll_interval_ms}) ==
            std::future_status::timeout)
       if (!progress(written_)) return tl::unexpected(interrupted());
@@ -185,7 +189,10 @@ class background_hash {
     const progress_fn is_wanted = [this](std::uint64_t) { return written_ != cancelled; };
     digest hash{kind};
     for (file_extent part; part.end < size;) {
-      written_.wait(part.end);
+      {
+        const thread_watch::idle waiting;
+        written_.wait(part.end);
+      }
       part = {part.end, written_};
       if (part.end == cancelled) return tl::unexpected(interrupted());
       if (auto added = add_file(hash, fd, part, is_wanted); !added)
@@ -195,7 +202,10 @@ class background_hash {
   }
 
   std::atomic<std::uint64_t> written_{0};
-  std::future<tl::expected<std::string, error>> result_;  // its destructor waits for the thread
+  std::packaged_task<tl::expected<std::string, error>()> task_;
+  std::future<tl::expected<std::string, error>> result_ = task_.get_future();
+  worker worker_{"blixard-hash"};
+  const bool has_thread_;
 };
 
 const std::string& checksum_of(const fetch_source& file) {

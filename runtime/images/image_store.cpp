@@ -1,7 +1,6 @@
 #include "runtime/images/image_store.hpp"
 
 #include <fcntl.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -35,8 +34,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr int fetch_threads = 2;
-constexpr int disk_threads = 2;
 constexpr auto fetch_retry_delay = 3s;
 constexpr std::size_t doublings_max = 7;
 constexpr int recheck_factor = 10;
@@ -159,26 +156,16 @@ checked image_store::start(cluster_id cluster) {
   if (owned_.empty()) (void)store_.save_owned(cluster.value(), {});  // store::place() appends to it
   for (auto& hash : store_.hashes())
     if (!owned_.contains(hash)) unclaimed_files_.insert(std::move(hash));
-  const auto run = [this](const char* name, void (image_store::*work)()) {
-    threads_.emplace_back([this, name, work] {
-      ::prctl(PR_SET_NAME, name);
-      (this->*work)();
-    });
-  };
-  for (int i = 0; i < fetch_threads; ++i) run("blixard-fetch", &image_store::fetch_loop);
-  for (int i = 0; i < disk_threads; ++i) run("blixard-disks", &image_store::disk_loop);
-  run("blixard-check", &image_store::check_loop);
-  return {};
+  auto started = worker_.start([this] { check_loop(); });
+  for (auto i = 0U; started && i < fetch_threads; ++i)
+    started = worker_.start([this] { fetch_loop(); });
+  for (auto i = 0U; started && i < disk_threads; ++i)
+    started = worker_.start([this] { disk_loop(); });
+  return started;
 }
 
 void image_store::stop() {
-  {
-    const std::scoped_lock lock{mutex_};
-    stopping_ = true;
-  }
-  changed_.notify_all();
-  for (auto& t : threads_) t.join();
-  threads_.clear();
+  worker_.stop();
   jobs_.stop();
 }
 
@@ -326,7 +313,7 @@ void image_store::refresh(const std::vector<pb::Image>& images, const std::vecto
     if (const auto own = up.find(self); own != up.end()) incarnation_ = own->second->incarnation();
     for (const auto& hash : missing) request_file(hash, false);
   }
-  changed_.notify_all();
+  worker_.wake();
 }
 
 bool image_store::needs_refresh() const {
@@ -402,7 +389,7 @@ std::optional<std::string> image_store::next_to_fetch() {
 
 void image_store::fetch_loop() {
   std::unique_lock lock{mutex_};
-  while (!stopping_) {
+  while (!worker_.is_stopping()) {
     const auto hash = next_to_fetch();
     if (const auto memory = hash ? std::nullopt : next_to_check()) {
       lock.unlock();
@@ -414,14 +401,14 @@ void image_store::fetch_loop() {
       if (clock::now() >= next_measurement_)
         measure_snapshots(lock);
       else
-        changed_.wait_for(lock, 1s);
+        worker_.wait(lock, 1s);
       continue;
     }
     fetches_[*hash].running = true;
     lock.unlock();
     fetch_one(*hash);
     lock.lock();
-    changed_.notify_all();
+    worker_.wake();
   }
 }
 
@@ -435,7 +422,7 @@ void image_store::measure_snapshots(std::unique_lock<std::mutex>& lock) {
   const auto begin = clock::now();
   std::map<std::string, std::uint64_t> changed;
   for (const auto& [hash, bytes] : recorded)
-    if (!stopping_ && store_.has(hash))
+    if (!worker_.is_stopping() && store_.has(hash))
       if (const auto now = unshared_bytes_of(store_.path_of(hash)); differs_noticeably(now, bytes))
         changed.emplace(hash, now);
   const auto pause = (clock::now() - begin) * measurement_pause_factor;
@@ -501,7 +488,7 @@ void image_store::fetch_one(const std::string& hash) {
   const auto done = fetch_into_store(hash, file, failures, [&](std::uint64_t bytes) {
     const std::scoped_lock lock{mutex_};
     fetches_[hash].done = bytes;
-    return !stopping_ && known_files_.contains(hash);
+    return !worker_.is_stopping() && known_files_.contains(hash);
   });
   if (done && is_memory) verified_.mark_verified(hash);
   const std::scoped_lock lock{mutex_};
@@ -528,7 +515,7 @@ void image_store::fetch_one(const std::string& hash) {
   f.not_before = clock::now() + (has_untried ? 0s : fetch_retry_delay * (1 << doublings));
   if ((++f.failures > doublings_max && is_memory) || f.wrong > doublings_max)
     f.not_before = clock::time_point::max();  // until a VM needs it
-  if (f.why != done.error().message && !stopping_)
+  if (f.why != done.error().message && !worker_.is_stopping())
     settings_.log.warn("cannot fetch image " + name + ": " + done.error().message);
   f.why = done.error().message;
 }
@@ -559,7 +546,7 @@ void image_store::tick() {
     });
     for (const auto& hash : abandoned) damaged_.erase(hash);
     expired = expire_unused_files();
-    if (!disk_requests_.empty()) changed_.notify_all();  // see awaits_checksum()
+    if (!disk_requests_.empty()) worker_.wake();  // see awaits_checksum()
   }
   for (const auto& [notify, what] : updates) notify(what);
   for (const auto& hash : expired) {  // may be slow, so the mutex is not held

@@ -12,7 +12,6 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -21,7 +20,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <thread>
 #include <tl/expected.hpp>
 #include <vector>
 
@@ -29,6 +27,7 @@
 #include "messages/ids.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/log.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/images/copy_limit.hpp"
 #include "runtime/images/fetch.hpp"
 #include "runtime/images/files.hpp"
@@ -235,14 +234,11 @@ class image_store {
   verified_files verified_{store_};
   jobs jobs_;
   cluster_id cluster_;
-  std::atomic<bool> stopping_{false};
-  std::vector<std::thread> threads_;
   /// The content of the `owner` file. Used only by start() and tick().
   std::set<std::string> owned_;
 
-  mutable std::mutex mutex_;  // protects the members below; held only briefly
-  std::condition_variable changed_;
-  std::map<std::string, known_file> known_files_;              // by hash
+  mutable std::mutex mutex_;                       // protects the members below; held only briefly
+  std::map<std::string, known_file> known_files_;  // by hash
   std::map<std::string, clock::time_point> temporary_images_;  // temporary image name -> next check
   clock::time_point refreshed_at_;
   bool is_current_ = false;
@@ -262,6 +258,10 @@ class image_store {
   std::map<std::string, std::string> checksums_;
   /// Files found at startup that no image has used since. They may belong to another cluster.
   std::set<std::string> unclaimed_files_;
+
+  static constexpr std::size_t fetch_threads = 2;
+  static constexpr std::size_t disk_threads = 2;
+  worker worker_{"blixard-store", {.threads = fetch_threads + disk_threads + 1}};
 };
 
 }  // namespace blixard::images

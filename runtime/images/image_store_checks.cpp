@@ -100,7 +100,7 @@ void image_store::note_damage(const std::string& hash, const std::string& why,
   if (*report.is_recorded) report = {};
   report.clones.insert(clones.begin(), clones.end());
   report.is_recorded = std::make_shared<std::atomic<bool>>();  // an answer may be for fewer clones
-  changed_.notify_all();
+  worker_.wake();
 }
 
 /// Returns an error if the file is damaged, and no other node has an intact one. A later attempt
@@ -126,7 +126,7 @@ void image_store::check_later(const std::string& hash, const std::string& clone)
   const std::scoped_lock lock{mutex_};
   auto& clones = pending_checks_[hash];
   if (!clone.empty()) clones.insert(clone);
-  changed_.notify_all();
+  worker_.wake();
 }
 
 /// The moment follows from the file and the node, so it needs no record and spreads the work. A
@@ -142,7 +142,7 @@ void image_store::verify_due_files(std::chrono::seconds every, std::chrono::seco
         (since + offset) / every < (unix_time + offset) / every)
       pending_checks_[hash];
   }
-  changed_.notify_all();
+  worker_.wake();
 }
 
 /// Follows a change of `known_files_`. The caller must hold the mutex.
@@ -161,7 +161,7 @@ void image_store::check_loop() {
   std::set<std::string> postponed;  // files that could not be read, until `retry_at`
   clock::time_point retry_at;
   std::unique_lock lock{mutex_};
-  while (!stopping_) {
+  while (!worker_.is_stopping()) {
     if (clock::now() >= retry_at) postponed.clear();
     const auto lacks_checksum = std::ranges::find_if(known_files_, [&](const auto& one) {
       return one.second.needs_checksum && !checksums_.contains(one.first) &&
@@ -173,7 +173,7 @@ void image_store::check_loop() {
              !postponed.contains(one.first);
     });
     if (ready == pending_checks_.end() && lacks_checksum == known_files_.end()) {
-      postponed.empty() ? changed_.wait(lock) : (void)changed_.wait_until(lock, retry_at);
+      worker_.wait(lock, postponed.empty() ? worker::forever : retry_at - clock::now());
       continue;
     }
     const auto check = ready == pending_checks_.end() ? decltype(pending_checks_)::node_type{}
@@ -186,7 +186,7 @@ void image_store::check_loop() {
         since = clock::now();
       }
       const std::scoped_lock held{mutex_};
-      return !stopping_ && (check || known_files_.contains(hash));
+      return !worker_.is_stopping() && (check || known_files_.contains(hash));
     };
     const auto done = check ? check_file(hash, check.mapped(), paced).map([](bool) {})
                             : compute_checksum(hash, paced);

@@ -56,7 +56,7 @@ void image_store::make_disks(std::vector<vm::disk_base> disks,
     disk_requests_.push_back(std::make_shared<disk_request>(
         disk_request{std::move(disks), std::move(notify), clock::now()}));
   }
-  changed_.notify_all();
+  worker_.wake();
 }
 
 void image_store::cancel_disks(const std::string& disk) {
@@ -87,10 +87,10 @@ std::shared_ptr<image_store::disk_request> image_store::next_disk_request() {
 
 void image_store::disk_loop() {
   std::unique_lock lock{mutex_};
-  while (!stopping_) {
+  while (!worker_.is_stopping()) {
     const auto o = next_disk_request();
     if (!o) {
-      changed_.wait(lock);
+      worker_.wait(lock);
       continue;
     }
     o->running = true;
@@ -99,7 +99,7 @@ void image_store::disk_loop() {
     const auto is_wanted = [&] {
       const std::scoped_lock held{mutex_};
       is_interrupted = is_interrupted || o->is_cancelled;
-      return !is_interrupted && !stopping_;
+      return !is_interrupted && !worker_.is_stopping();
     };
     std::set<std::string> unchecked;
     for (const auto& disk : o->disks)
@@ -117,11 +117,11 @@ void image_store::disk_loop() {
     if (is_interrupted) {  // the request starts over, unless it is still cancelled
       o->running = false;
       if (o->is_cancelled) std::erase(disk_requests_, o);
-      changed_.notify_all();
+      worker_.wake();
       continue;
     }
     std::erase(disk_requests_, o);
-    if (stopping_) return;
+    if (worker_.is_stopping()) return;
     const auto notify = o->notify;
     lock.unlock();
     notify({.ended = true,
@@ -213,7 +213,7 @@ checked image_store::write_disk_from_image(const vm::disk_base& disk, const std:
   const auto raw = store_.unpacked_path_of(disk.hash);
   const auto copy_raw = [&]() -> checked {
     auto copied = copy(raw);
-    if (copied || stopping_.load()) return copied;
+    if (copied || worker_.is_stopping()) return copied;
     if (!keep_going() && check_free_space(store_.directory(), 0)) return copied;  // cancelled
     ::unlink(raw.c_str());  // there may be space for the disk without the cached file
     return unpack(path);

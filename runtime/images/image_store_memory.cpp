@@ -54,7 +54,8 @@ std::optional<std::string> image_store::next_to_check() {
 }
 
 verified_files::verdict image_store::check_memory(const std::string& hash) {
-  const auto found = verified_.check(hash, [this](std::uint64_t) { return !stopping_.load(); });
+  const auto found =
+      verified_.check(hash, [this](std::uint64_t) { return !worker_.is_stopping(); });
   if (found != verified_files::verdict::damaged) return found;
   settings_.log.warn("the memory file " + store_.path_of(hash) +
                      " had the wrong sha256 and was deleted");

@@ -81,6 +81,7 @@ checked jobs::backup_restorer::attach() {
   const auto directory = all_.files_.directory();
   checked reads;
   std::future<backups::store::done> marking;
+  worker marker{"blixard-job"};
   backups::disk_server server{
       {from, backup_, disk->name(), disk->bytes()},
       *disk,
@@ -92,7 +93,9 @@ checked jobs::backup_restorer::attach() {
              reads = failed(f);
              // At once, because the backup may stay attached for days.
              if (is_backup_at_fault_ && !marking.valid())
-               marking = std::async(std::launch::async, [this] { return mark_damaged(); });
+               marking = marker.ask(
+                   [this] { return mark_damaged(); },
+                   [](const error& why) { return tl::unexpected(backups::failure{why}); });
            },
        .on_progress =
            [this](std::uint64_t done, std::uint64_t total) {
@@ -108,6 +111,7 @@ checked jobs::backup_restorer::attach() {
   answer = ask_to_plug(std::make_shared<unique_fd>(std::move(sockets->second)), shared);
   const auto served = server.serve(std::move(sockets->first));
   is_served = false;
+  marker.stop();
   if (marking.valid() && marking.get()) is_backup_at_fault_ = false;  // it is marked already
   // A refusal closes QEMU's socket, possibly before its reason has arrived.
   while (served && answer.valid() && keep_serving())

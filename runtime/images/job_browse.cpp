@@ -7,7 +7,6 @@
 // is running, so only the first command waits for the boot.
 #include <algorithm>
 #include <filesystem>
-#include <future>
 #include <list>
 #include <memory>
 #include <mutex>
@@ -94,7 +93,7 @@ checked jobs::backup_restorer::browse() {
           }};
   std::list<backups::disk_server> servers;
   std::vector<browser_vm::disk> disks;
-  std::vector<std::future<checked>> threads;
+  worker threads{"blixard-browse", {.threads = browsed_disks_max}};
   checked done;
   for (const auto& disk : index->disks()) {
     if (!done || disk.name() == firmware_disk_name) continue;
@@ -106,10 +105,10 @@ checked jobs::backup_restorer::browse() {
     else if (const auto opened = server.open(); !opened)
       done = failed(opened.error());
     else
-      done = disks::make_nbd_pair().map([&](std::pair<unique_fd, unique_fd> ends) {
+      done = disks::make_nbd_pair().and_then([&](std::pair<unique_fd, unique_fd> ends) {
         disks.push_back({name, std::move(ends.second)});
-        threads.push_back(std::async(std::launch::async, &backups::disk_server::serve, &server,
-                                     std::move(ends.first)));
+        return threads.start(
+            [&server, end = std::move(ends.first)] mutable { (void)server.serve(std::move(end)); });
       });
   }
   if (done)
@@ -118,7 +117,7 @@ checked jobs::backup_restorer::browse() {
   job_.is_displaced = true;
   guest->stop();
   is_served = false;
-  threads.clear();
+  threads.stop();
   const std::scoped_lock lock{job_.mutex};
   job_.browser.reset();
   return done ? reads : done;

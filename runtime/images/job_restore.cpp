@@ -451,7 +451,8 @@ backups::store::done jobs::backup_restorer::mark_damaged() const {
   if (backup_.store().cluster() != all_.services_.cluster() && !wanted_.has_from()) return {};
   auto damaged = backup_;
   damaged.set_malformed(is_malformed_);
-  return backup_store([this](std::uint64_t) { return !all_.stopping_; }).mark_damaged(damaged);
+  return backup_store([this](std::uint64_t) { return !all_.worker_.is_stopping(); })
+      .mark_damaged(damaged);
 }
 
 checked jobs::backup_restorer::record_damage(checked done) const {

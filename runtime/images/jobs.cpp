@@ -56,9 +56,7 @@ const char* step_name(pb::Task::Step step) {
 }  // namespace
 
 void jobs::stop() {
-  stopping_ = true;
-  for (auto& [id, j] : all_)
-    if (j->thread.joinable()) j->thread.join();
+  worker_.stop();
   all_.clear();
 }
 
@@ -70,13 +68,14 @@ bool jobs::should_continue(const job& j) const {
           : clock::now() - j.last_poll.load() >= timeout_ && !outlives_client(j))
     j.is_cancelled = true;
   if (!j.is_proposed && j.task.status().stop) j.is_cancelled = true;
-  return !stopping_ && !j.is_cancelled;
+  return !worker_.is_stopping() && !j.is_cancelled;
 }
 
 error jobs::cancellation_error(const job& j) const {
   if (auto stop = j.task.status().stop; stop && !j.is_proposed) return std::move(*stop);
-  return stopping_ ? make_error(errc::unavailable, "the node is stopping")
-                   : make_error(errc::cancelled, "cancelled: no client is waiting for it any more");
+  return worker_.is_stopping()
+             ? make_error(errc::unavailable, "the node is stopping")
+             : make_error(errc::cancelled, "cancelled: no client is waiting for it any more");
 }
 
 /// Uploads are not synced, so the name contains the boot id and an upload starts over after a
@@ -221,7 +220,11 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const principal& by) {
       (void)::rename(path_of_upload(upload, own[i].pool).c_str(), own[i].path.c_str());
     }
   }
-  j.thread = std::thread{[this, &j] { run(j); }};
+  if (const auto started = worker_.start([this, &j] { run(j); }); !started) {
+    if (wanted.has_image())
+      for (const auto& one : sources_of(j)) ::unlink(one.path.c_str());
+    finish_job(j, tl::unexpected(started.error()));
+  }
   return show(wanted.id());
 }
 
@@ -261,9 +264,7 @@ void jobs::tidy() {
   const auto now = clock::now();
   std::erase_if(all_, [&](auto& item) {
     auto& j = *item.second;
-    if (!j.is_finished) return false;
-    if (j.thread.joinable()) j.thread.join();
-    return now - std::max(j.ended, j.last_poll.load()) > finished_job_ttl;
+    return j.is_finished && now - std::max(j.ended, j.last_poll.load()) > finished_job_ttl;
   });
 }
 
@@ -277,10 +278,15 @@ void jobs::run(job& j) const {
               return taken.name().empty() ? tl::expected<pb::Image, error>{taken} : add(j, taken);
             })
           : import(j);
+  finish_job(j, std::move(image));
+}
+
+void jobs::finish_job(job& j, tl::expected<pb::Image, error> image) const {
   {
     const std::scoped_lock lock{j.mutex};
     if (!image && j.space_error.code != errc::ok) image = tl::unexpected(j.space_error);
-    if (!image && !should_continue(j) && !stopping_) image = tl::unexpected(cancellation_error(j));
+    if (!image && !should_continue(j) && !worker_.is_stopping())
+      image = tl::unexpected(cancellation_error(j));
     end_task(j, image);
     if (image) {
       *j.shown.mutable_image() = std::move(*image);

@@ -17,11 +17,11 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "messages/domain/principal.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/images/detect_format.hpp"
 #include "runtime/images/files.hpp"
 #include "runtime/images/task_board.hpp"
@@ -163,7 +163,6 @@ class jobs {
     error space_error{.code = errc::ok};  // set if the job ran out of disk space
     clock::time_point ended;
     std::atomic<bool> is_finished{false};  // set by the job's thread as its last action
-    std::thread thread;
   };
   /// The task of an upload whose job has not started yet.
   struct upload_task {
@@ -247,6 +246,7 @@ class jobs {
   [[nodiscard]] error cancellation_error(const job& j) const;
   [[nodiscard]] std::vector<incoming_file> sources_of(const job& j) const;
   void run(job& j) const;
+  void finish_job(job& j, tl::expected<pb::Image, error> image) const;
   [[nodiscard]] tl::expected<pb::Image, error> import(job& j) const;
   /// Sets the hash of `as` from the file, as a sparse digest if that is allowed and worthwhile. It
   /// always is for a converted file, whose SHA-256 nobody knows.
@@ -283,10 +283,10 @@ class jobs {
   const helpers services_;
   const std::chrono::milliseconds timeout_;
   task_board board_;
-  std::atomic<bool> stopping_{false};
   /// By job id. Accessed by the same thread as `all_`.
   std::map<std::uint64_t, upload_task> uploads_;
   std::map<std::uint64_t, std::unique_ptr<job>> all_;  // only for the thread that handles requests
+  worker worker_{"blixard-job", {.threads = 256}};     // start() has lower limits for each kind
 };
 
 }  // namespace blixard::images

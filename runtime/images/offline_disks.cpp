@@ -120,7 +120,7 @@ checked image_store::wait_for_base(const pb::Vm& vm, const vm::disk_base& disk,
                       usable.error().hint);
     }
     request_file(disk.hash, true);
-    changed_.notify_all();
+    worker_.wake();
     const auto known = known_files_.find(disk.hash);
     const auto fetch = fetches_.find(disk.hash);
     const bool is_stuck = known == known_files_.end() || known->second.sources.empty() ||

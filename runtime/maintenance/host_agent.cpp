@@ -57,16 +57,12 @@ bool has_hook_in(const std::string& root) {
 }  // namespace
 
 host_agent::host_agent(node_id self, cluster_id cluster, std::string root)
-    : self_(self),
-      cluster_(cluster),
-      root_(std::move(root)),
-      has_hook_(has_hook_in(root_)),
-      search_("blixard-hook", [this] { has_hook_ = has_hook_in(root_); }) {}
+    : self_(self), cluster_(cluster), root_(std::move(root)), has_hook_(has_hook_in(root_)) {}
 
 std::optional<pb::MaintenanceUpdate> host_agent::tick(const pb::Maintenance* running,
                                                       std::uint64_t now_ns) {
   if (now_ns >= next_search_ns_) {
-    search_.request();
+    (void)search_.post([this] { has_hook_ = has_hook_in(root_); });
     next_search_ns_ = now_ns + search_interval_ns;
   }
   if (polling_.valid())
@@ -85,7 +81,12 @@ std::optional<pb::MaintenanceUpdate> host_agent::tick(const pb::Maintenance* run
     return std::nullopt;
   next_ns_ = now_ns + poll_interval_ns;
   wanted.is_overdue = now_ns - step_began_ns_ >= start_timeout_ns;
-  polling_ = std::async(std::launch::async, [this, wanted] { return poll(wanted); });
+  polling_ = poller_.ask(
+      [this, wanted] { return poll(wanted); },
+      [this](const error&) {
+        step_index_ = UINT64_MAX;  // so that the next tick tries again, even to withdraw a request
+        return std::nullopt;
+      });
   return std::nullopt;
 }
 

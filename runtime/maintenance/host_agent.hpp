@@ -22,7 +22,7 @@
 
 #include "messages/ids.hpp"
 #include "messages/schema/maintenance.pb.h"
-#include "runtime/base/os/background_writer.hpp"
+#include "runtime/base/os/worker.hpp"
 
 namespace blixard::maintenance {
 
@@ -57,8 +57,9 @@ class host_agent {
   std::uint64_t step_index_ = 0;  // of the step that is being served; 0 if there is none
   std::uint64_t step_began_ns_ = 0;
   std::uint64_t next_ns_ = 0;
-  background_writer search_;
-  std::future<std::optional<pb::MaintenanceUpdate>> polling_;  // last, so that it is joined first
+  std::future<std::optional<pb::MaintenanceUpdate>> polling_;
+  worker search_{"blixard-hook", {.queued = 1}};
+  worker poller_{"blixard-hook"};
 };
 
 }  // namespace blixard::maintenance

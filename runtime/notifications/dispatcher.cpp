@@ -26,10 +26,6 @@ std::uint64_t pause_ns(std::uint32_t attempts) {
              : std::min(std::uint64_t{1} << std::min(attempts, 20U), pause_max_seconds) * second_ns;
 }
 
-delivery send_with_curl(const curl_request& request, const std::atomic<bool>& stop) {
-  return delivery_of(request, perform(request, stop));
-}
-
 const state::notifier_table& targets_of(const state::machine& m) {
   return std::get<state::notifier_table>(m.contents().all);
 }
@@ -38,11 +34,11 @@ const state::notifier_table& targets_of(const state::machine& m) {
 
 dispatcher::dispatcher(node_id self, cluster_id cluster, sender send)
     : self_(self), cluster_(cluster), send_(send ? std::move(send) : [this](curl_request request) {
-        return std::async(std::launch::async, send_with_curl, std::move(request),
-                          std::cref(is_stopping_));
-      }) {}
-
-dispatcher::~dispatcher() { is_stopping_ = true; }
+        return worker_.ask([this, request = std::move(request)] { return delivery_of(request, perform(request, worker_.stop_flag())); },
+          [](const error& why) { return delivery{.failure = why.message}; });
+      }),
+      // A target that was removed keeps its thread until its request ends.
+      worker_("blixard-notify", {.threads = 2 * notifiers_max}) {}
 
 std::vector<pb::NotifyResult> dispatcher::tick(const state::machine& m, const moment& at) {
   watch_majority(m, at);

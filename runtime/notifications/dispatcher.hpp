@@ -2,7 +2,6 @@
 // (README.md). One thread calls tick(), which never blocks.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -15,6 +14,7 @@
 #include "messages/ids.hpp"
 #include "messages/schema/notifications.pb.h"
 #include "runtime/base/os/curl.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/notifications/delivery.hpp"
 #include "runtime/state/tables/machine.hpp"
 
@@ -34,10 +34,6 @@ class dispatcher {
   };
 
   dispatcher(node_id self, cluster_id cluster, sender send = {});
-  /// Aborts the requests in flight and waits for their threads.
-  ~dispatcher();
-  dispatcher(const dispatcher&) = delete;
-  dispatcher& operator=(const dispatcher&) = delete;
 
   /// Returns the outcomes to propose. Each is repeated until the state reflects it.
   [[nodiscard]] std::vector<pb::NotifyResult> tick(const state::machine& m, const moment& at);
@@ -62,11 +58,11 @@ class dispatcher {
 
   const node_id self_;
   const cluster_id cluster_;
-  std::atomic<bool> is_stopping_{false};
   const sender send_;
   std::uint64_t leader_seen_ns_ = 0;
   std::int64_t outage_ms_ = 0;  // when the reported loss of the majority began; 0 if there is none
   std::map<std::string, channel> channels_;  // by the target's name
+  worker worker_;                            // a stop aborts the requests in flight
 };
 
 }  // namespace blixard::notifications

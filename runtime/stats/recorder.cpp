@@ -1,7 +1,5 @@
 #include "runtime/stats/recorder.hpp"
 
-#include <sys/prctl.h>
-
 #include <algorithm>
 #include <chrono>
 #include <set>
@@ -59,23 +57,13 @@ moment this_moment() noexcept { return {boottime_ns() / 1'000'000, unix_time_ms(
 recorder::recorder(std::string data_dir, std::string proc)
     : data_dir_(std::move(data_dir)), proc_(std::move(proc)) {}
 
-recorder::~recorder() {
-  {
-    const std::scoped_lock hold{mutex_};
-    stopping_ = true;
-  }
-  stop_.notify_one();
-  if (thread_.joinable()) thread_.join();
-}
-
 // ---------------------------------------------------------------- measuring
 
 void recorder::start() {
-  thread_ = std::thread{[this] { run(); }};
+  worker_.start_or_retry([this] { run(); });
 }
 
 void recorder::run() {
-  ::prctl(PR_SET_NAME, "blixard-stats");
   load();
   for (auto saved_ms = this_moment().steady_ms;;) {
     const auto now = this_moment();
@@ -84,9 +72,7 @@ void recorder::run() {
       save(now);
       saved_ms = now.steady_ms;
     }
-    std::unique_lock hold{mutex_};
-    const std::chrono::milliseconds pause{measure_every_ms};
-    if (stop_.wait_for(hold, pause, [this] { return stopping_; })) break;
+    if (!worker_.sleep(std::chrono::milliseconds{measure_every_ms})) break;
   }
   save(this_moment());
 }

@@ -9,7 +9,6 @@
 // so a hung disk blocks no caller; stale values are then reported as unknown.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -18,10 +17,10 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <vector>
 
 #include "messages/ids.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/stats/history.hpp"
 #include "runtime/stats/kernel.hpp"
 #include "runtime/stats/meter.hpp"
@@ -57,9 +56,6 @@ struct measured_vm {
 class recorder {
  public:
   explicit recorder(std::string data_dir, std::string proc = "/proc");
-  ~recorder();
-  recorder(const recorder&) = delete;
-  recorder& operator=(const recorder&) = delete;
 
   /// Starts the thread that calls load(), measure() and save(). Call at most once.
   void start();
@@ -122,9 +118,7 @@ class recorder {
   host_reading host_;
   meter host_used_;
   std::uint64_t measured_ms_ = 0;
-  bool stopping_ = false;
-  std::condition_variable stop_;
-  std::thread thread_;
+  worker worker_{"blixard-stats"};
 };
 
 }  // namespace blixard::stats

@@ -15,7 +15,6 @@
 #include <map>
 #include <mutex>
 #include <optional>
-#include <thread>
 #include <utility>
 
 #include "messages/check.hpp"
@@ -24,6 +23,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/vm/guest/screen_budget.hpp"
 #include "runtime/vm/host/second_fence.hpp"
@@ -121,11 +121,10 @@ class supervisor::impl final : public vm_environment {
   cluster_id cluster_;
   unique_fd epoll_;
   unique_fd wake_;
-  unique_fd directories_;                 // inotify; opened for the first process VM
-  std::map<int, std::uint64_t> watches_;  // the VM of each of its watches
-  std::thread thread_;
-  std::map<std::uint64_t, std::thread> claims_;  // by VM; loop thread only
-  std::atomic<bool> stopping_{false};            // set by stop(), read by the loop after a wake-up
+  unique_fd directories_;                              // inotify; opened for the first process VM
+  std::map<int, std::uint64_t> watches_;               // the VM of each of its watches
+  std::map<std::uint64_t, std::future<bool>> claims_;  // by VM; loop thread only
+  bool stopping_ = false;  // loop thread only; set after the work that was posted before stop()
   std::shared_ptr<const lease_page> lease_;
   std::optional<second_fence> fence_;                           // exists together with `lease_`
   screen_budget screens_;                                       // shared by all entries
@@ -149,10 +148,12 @@ class supervisor::impl final : public vm_environment {
   // Written by the loop thread and read by any thread, with relaxed ordering.
   std::array<std::atomic<std::uint64_t>, counter_count> counters_{};
   std::atomic<std::uint64_t> wakeups_{0};
+
+  worker claimer_{"blixard-claim", {.threads = 1024}};
+  worker loop_{"blixard-vms"};
 };
 
 tl::expected<void, error> supervisor::impl::start(cluster_id cluster) {
-  CHECK(!thread_.joinable());
   cluster_ = cluster;
   if (auto begun = store_.start(); !begun) return begun;
   epoll_ = unique_fd{::epoll_create1(EPOLL_CLOEXEC)};
@@ -164,9 +165,7 @@ tl::expected<void, error> supervisor::impl::start(cluster_id cluster) {
   if (::epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, wake_.get(), &event) != 0)
     return tl::unexpected(system_error("epoll_ctl"));
   if (auto adopted = adopt_all(); !adopted) return adopted;
-  stopping_ = false;
-  thread_ = std::thread{[this] { run(); }};
-  return {};
+  return loop_.start([this] { run(); });
 }
 
 tl::expected<void, error> supervisor::impl::adopt_all() {
@@ -187,12 +186,9 @@ tl::expected<void, error> supervisor::impl::adopt_all() {
 }
 
 void supervisor::impl::stop() {
-  if (!thread_.joinable()) return;
-  CHECK(std::this_thread::get_id() != thread_.get_id());
   post([](impl& self, std::uint64_t) { self.stopping_ = true; });
-  thread_.join();
-  for (auto& [vm, claim] : claims_) claim.join();
-  claims_.clear();
+  loop_.stop();
+  claimer_.stop();
   entries_.clear();
   fence_.reset();
   lease_.reset();
@@ -211,7 +207,10 @@ void supervisor::impl::post(std::function<void(impl&, std::uint64_t)> work) {
 void supervisor::impl::run() {
   std::array<epoll_event, 64> events{};
   while (!stopping_) {
-    const int n = ::epoll_wait(epoll_.get(), events.data(), events.size(), wait_ms(monotonic_ms()));
+    const int n = [&] {
+      const thread_watch::idle waiting;
+      return ::epoll_wait(epoll_.get(), events.data(), events.size(), wait_ms(monotonic_ms()));
+    }();
     wakeups_.fetch_add(1, std::memory_order_relaxed);
     const std::uint64_t now_ms = monotonic_ms();
     for (int i = 0; i < n; ++i) dispatch(events[static_cast<std::size_t>(i)].data.u64, now_ms);
@@ -428,23 +427,28 @@ void supervisor::impl::report(const pb::VmReport_One& report) {
 
 /// Claims in a separate thread, because a claim may wait for another node's last write.
 void supervisor::impl::claim_disks(std::uint64_t vm, std::vector<std::string> disks) {
-  if (const auto before = claims_.find(vm); before != claims_.end()) before->second.join();
-  claims_[vm] = std::thread{[this, vm, disks = std::move(disks)] {
-    auto locks = std::make_shared<claimed_disks>();
-    for (const auto& disk : disks) {
-      if (!options_.claim_disk) break;
-      auto lock = options_.claim_disk(disk);
-      if (!lock) {
-        *locks = tl::unexpected(std::move(lock.error()));
-        break;
-      }
-      (*locks)->push_back(std::move(*lock));
-    }
-    post([vm, disks, locks](impl& self, std::uint64_t now_ms) {
+  const auto report_claim = [this, vm, disks](claimed_disks claimed) {
+    post([vm, disks, locks = std::make_shared<claimed_disks>(std::move(claimed))](
+             impl& self, std::uint64_t now_ms) {
       if (const auto it = self.entries_.find(vm); it != self.entries_.end())
         it->second->on_disks_claimed(disks, std::move(*locks), now_ms);
     });
-  }};
+    return true;
+  };
+  auto& claim = claims_[vm];
+  if (claim.valid()) claim.wait();
+  claim = claimer_.ask(
+      [this, report_claim, disks = std::move(disks)] {
+        claimed_disks locks;
+        for (const auto& disk : disks) {
+          if (!options_.claim_disk) break;
+          auto lock = options_.claim_disk(disk);
+          if (!lock) return report_claim(tl::unexpected(std::move(lock.error())));
+          locks->push_back(std::move(*lock));
+        }
+        return report_claim(std::move(locks));
+      },
+      [&](const error& why) { return report_claim(tl::unexpected(why)); });
 }
 
 void supervisor::impl::make_disks(std::uint64_t vm, std::vector<disk_base> disks) {

@@ -21,24 +21,22 @@ TEST(snapshot_encoder, exits_without_a_snapshot_when_the_process_is_stopping) {
   s.to.wal = s.system.spawn<wal_stub>(s.seen);
   s.info.is_exiting = true;
   const auto machine = with_keys(1000);
-  const auto others = s.system.registry().running();
-  spawn_snapshot_encoder(s.system, s.info, s.to.wal, machine.view(), {cluster_id{7}, {}});
-  s.system.registry().await_running_count_equal(others);
+  worker thread{"test"};
+  start_snapshot_encoder(thread, s.system, s.info, s.to.wal, machine.view(), {cluster_id{7}, {}});
+  thread.stop();
   s.run();
   EXPECT_TRUE(s.seen.offered.empty());
 }
 
-TEST(snapshot_encoder, offers_its_snapshot_to_the_wal_and_exits_with_the_wal) {
+TEST(snapshot_encoder, offers_its_snapshot_to_the_wal_and_stops_without_an_answer) {
   member_environment s;
   s.to.wal = s.system.spawn<wal_stub>(s.seen);
   const auto machine = with_keys(1000);
-  const auto others = s.system.registry().running();
-  spawn_snapshot_encoder(s.system, s.info, s.to.wal, machine.view(), {cluster_id{7}, {}});
+  worker thread{"test"};
+  start_snapshot_encoder(thread, s.system, s.info, s.to.wal, machine.view(), {cluster_id{7}, {}});
   while (s.seen.offered.empty()) s.run();
   EXPECT_EQ(s.seen.offered, std::vector{log_index{1000}});
-  caf::anon_send_exit(s.to.wal, caf::exit_reason::user_shutdown);
-  s.run();
-  s.system.registry().await_running_count_equal(others - 1);
+  thread.stop();
 }
 
 }  // namespace

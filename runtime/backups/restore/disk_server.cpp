@@ -32,6 +32,7 @@ std::uint64_t stored_bytes_of(const pb::BackupIndex::Piece* piece) {
 }
 
 bool has_ended(const std::future<store::done>& fetch, int wait_ms) {
+  const thread_watch::idle waiting;
   return fetch.valid() &&
          fetch.wait_for(std::chrono::milliseconds{wait_ms}) == std::future_status::ready;
 }
@@ -140,11 +141,12 @@ void disk_server::begin_fetch(const pb::BackupIndex::Piece& piece) {
   fetched_piece_ = &piece;
   received_ = 0;
   // The piece may hold the remains of a failed fetch or eviction.
-  fetch_ = std::async(std::launch::async, [this, displaced, number = piece.number()] {
+  const auto fetch = [this, displaced, number = piece.number()] {
     return evict(displaced.value_or(number)).and_then([&] { return evict(number); }).and_then([&] {
       return fetch_piece(disk_, number, cache_.get(), received_);
     });
-  });
+  };
+  fetch_ = worker_.ask(fetch, [](const error& why) { return tl::unexpected(failure{why}); });
 }
 
 store::done disk_server::end_fetch() {

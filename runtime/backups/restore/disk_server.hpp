@@ -19,6 +19,7 @@
 
 #include "messages/unique_fd.hpp"
 #include "runtime/backups/restore/layer_reader.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/disks/io/nbd.hpp"
 
 namespace blixard::backups {
@@ -69,7 +70,8 @@ class disk_server {
   std::vector<disks::nbd_request> waiting_;
   const pb::BackupIndex::Piece* fetched_piece_ = nullptr;  // null unless a fetch is in progress
   std::atomic<std::uint64_t> received_{0};                 // written by the fetch
-  std::future<store::done> fetch_;                         // last, because it uses the others
+  std::future<store::done> fetch_;
+  worker worker_{"blixard-piece"};
 };
 
 }  // namespace blixard::backups

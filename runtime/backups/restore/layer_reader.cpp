@@ -11,6 +11,7 @@
 
 #include "messages/limits.hpp"
 #include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/formats/bytes.hpp"
 #include "runtime/formats/tar_header.hpp"
@@ -154,10 +155,12 @@ store::done fetch_disk(const stored_disk& disk, std::uint64_t stored_bytes, int 
           !done && !has_failed.exchange(true))
         outcome = std::move(done);
   };
-  std::vector<std::thread> threads(
-      std::clamp(std::thread::hardware_concurrency(), lane_count / 2, lane_count));
-  for (auto& one : threads) one = std::thread{fetch_lanes};
-  for (auto& one : threads) one.join();
+  const auto threads = std::clamp(std::thread::hardware_concurrency(), lane_count / 2, lane_count);
+  worker helpers{"blixard-restore", {.threads = threads - 1}};
+  // If a helper does not start, the others fetch its lanes.
+  for (auto i = 1U; i < threads; ++i) (void)helpers.start(fetch_lanes);
+  fetch_lanes();
+  helpers.stop();
   return outcome;
 }
 

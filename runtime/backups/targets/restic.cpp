@@ -23,6 +23,7 @@
 #include "runtime/base/os/log.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/thread_watch.hpp"
 
 namespace blixard::backups {
 namespace {
@@ -214,6 +215,7 @@ class child {
   bool read_pipes(int wait_ms) {
     if (!pipes_[0] && !pipes_[1]) return false;
     std::array<pollfd, 2> on{{{pipes_[0].get(), POLLIN, 0}, {pipes_[1].get(), POLLIN, 0}}};
+    thread_watch::progress();
     if (::poll(on.data(), on.size(), wait_ms) <= 0) return false;
     for (std::size_t i = 0; i < on.size(); ++i) {
       if (on[i].revents == 0) continue;

@@ -28,31 +28,30 @@ std::string subject_of(const pb::Run& run) {
 
 void service::start(std::uint64_t cluster) {
   settings_.here.cluster = cluster;
-  thread_ = std::thread{[this] { work(); }};
+  worker_.start_or_retry([this] { work(); });
 }
 
 void service::stop() {
+  worker_.request_stop();
   {
     const std::scoped_lock lock{mutex_};
-    stopping_ = true;
     requests_.stop();
   }
-  changed_.notify_all();
-  if (thread_.joinable()) thread_.join();
+  worker_.stop();
 }
 
 bool service::set_current_run(std::uint64_t run, bool cancelled) {
   const std::scoped_lock lock{mutex_};
   cancelled_ = cancelled;
   if (run_.exchange(run) == run) return false;
-  changed_.notify_all();
+  worker_.wake();
   return run != 0;
 }
 
 void service::begin(assignment work) {
   const std::scoped_lock lock{mutex_};
   next_ = std::move(work);
-  changed_.notify_all();
+  worker_.wake();
 }
 
 void service::set_targets(std::vector<pb::BackupTarget> all) {
@@ -69,7 +68,7 @@ void service::set_copies(copy_list all) {
   const std::scoped_lock lock{mutex_};
   if (std::exchange(copies_, std::move(all)) == copies_) return;
   may_have_unlisted_ = true;
-  changed_.notify_all();
+  worker_.wake();
 }
 
 std::shared_ptr<const pb::StandbyCopy> service::copy(const std::string& key) const {
@@ -120,14 +119,13 @@ pb::StoreReport service::take_choice(const pb::BackupFetch& wanted) {
 
 std::optional<assignment> service::next() {
   std::unique_lock lock{mutex_};
-  for (;;) {
-    changed_.wait(lock, [this] { return stopping_ || next_ || may_have_unlisted_; });
-    if (stopping_) return std::nullopt;
+  while (worker_.wait(lock, worker::forever, [this] { return next_ || may_have_unlisted_; })) {
     if (!std::exchange(may_have_unlisted_, false)) return std::exchange(next_, std::nullopt);
     lock.unlock();
     delete_unlisted_copies();
     lock.lock();
   }
+  return std::nullopt;
 }
 
 /// A state that was restored from a backup lacks the newest copies of its former cluster. They may
@@ -148,15 +146,17 @@ void service::delete_unlisted_copies() {
     for (const auto& name : names_in(copies_directory(data_dir, pool)))
       if (!listed.contains(name) &&
           (name.starts_with(hex_digits(settings_.here.cluster)) || own_directories_.contains(name)))
-        remove_tree(copies_directory(data_dir, pool) + "/" + name, stopping_, pace);
+        remove_tree(copies_directory(data_dir, pool) + "/" + name, worker_.stop_flag(), pace);
   own_directories_ = std::move(listed);
 }
 
-bool service::is_assigned(const pb::Run& run) const { return !stopping_ && run_ == run.id(); }
+bool service::is_assigned(const pb::Run& run) const {
+  return !worker_.is_stopping() && run_ == run.id();
+}
 
 bool service::wait_while_assigned(const pb::Run& run, std::chrono::milliseconds time) {
   std::unique_lock lock{mutex_};
-  return !changed_.wait_for(lock, time, [&] { return !is_assigned(run); });
+  return worker_.wait(lock, time, [&] { return !is_assigned(run); }) && is_assigned(run);
 }
 
 void service::work() {
@@ -181,7 +181,7 @@ void service::work() {
     for (bool again = is_assigned(run); again;
          again = wait_while_assigned(run, settings_.report_interval))
       settings_.propose(c);
-    if (run.kind() == pb::Run::REFRESH && !stopping_) delete_unlisted_copies();
+    if (run.kind() == pb::Run::REFRESH && !worker_.is_stopping()) delete_unlisted_copies();
   }
 }
 

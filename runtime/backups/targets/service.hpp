@@ -10,7 +10,6 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -18,13 +17,13 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
 #include "runtime/backups/targets/run.hpp"
 #include "runtime/backups/targets/target_requests.hpp"
 #include "runtime/base/os/log.hpp"
+#include "runtime/base/os/worker.hpp"
 
 namespace blixard::backups {
 
@@ -89,17 +88,14 @@ class service {
   [[nodiscard]] bool wait_while_assigned(const pb::Run& run, std::chrono::milliseconds time);
 
   settings settings_;
-  std::thread thread_;
   // Directories of copies, only for that thread:
   std::set<std::string> own_directories_;
   std::string proposed_directory_;  // the state may yet list it, until the next run begins
   // Written under `mutex_`.
-  std::atomic<bool> stopping_{false};
   std::atomic<std::uint64_t> run_{0};
   std::atomic<bool> cancelled_{false};
 
   mutable std::mutex mutex_;  // protects the members below; held only briefly
-  std::condition_variable changed_;
   std::optional<assignment> next_;
   std::vector<pb::BackupTarget> targets_;
   std::optional<copy_list> copies_;  // unset until the state is known
@@ -107,6 +103,7 @@ class service {
   current_names renamed_;
   target_users users_;
   target_requests requests_;
+  worker worker_{"blixard-backup"};
 };
 
 }  // namespace blixard::backups

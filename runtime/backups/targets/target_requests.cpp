@@ -371,7 +371,7 @@ tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand&
     known->second->asked = clock::now();
     return known->second->has_ended ? known->second->end : pb::StoreReport{};
   }
-  if (request.again() || stopping_)
+  if (request.again() || worker_.is_stopping())
     return tl::unexpected(
         make_error(errc::invalid_state, "the node was stopped meanwhile", "run the command again"));
   if (!reserve_slot()) {
@@ -382,18 +382,23 @@ tl::expected<pb::StoreReport, error> target_requests::ask(const pb::StoreErrand&
   }
   auto& fresh = *(requests_[{caller, request.id()}] = std::make_unique<one>());
   if (request.list().newest()) fresh.request = request;
-  fresh.thread = std::thread{[this, &fresh, request, known = std::move(info)] {
+  const auto started = worker_.start([this, &fresh, request, known = std::move(info)] {
     drop_capabilities();
     const bool may_create = request.contact().may_create();
-    const auto turn =
-        may_create ? std::unique_lock{creation_mutex_} : std::unique_lock<std::mutex>{};
+    std::unique_lock turn{creation_mutex_, std::defer_lock};
+    if (may_create) {
+      const thread_watch::idle waiting;
+      turn.lock();
+    }
     fresh.end = execute_target_request(request, known, [&] {
-      return !stopping_ && (request.has_remove() || request.has_protect() || may_create ||
-                            clock::now() - fresh.asked.load() < timeout);
+      return !worker_.is_stopping() && (request.has_remove() || request.has_protect() ||
+                                        may_create || clock::now() - fresh.asked.load() < timeout);
     });
     fresh.has_ended = true;
-  }};
-  return pb::StoreReport{};
+  });
+  if (started) return pb::StoreReport{};
+  requests_.erase({caller, request.id()});
+  return tl::unexpected(started.error());
 }
 
 pb::StoreReport target_requests::take_choice(const pb::BackupFetch& wanted) {
@@ -424,14 +429,12 @@ bool target_requests::reserve_slot() {
   const auto oldest = std::ranges::min_element(requests_, {}, [](const auto& e) {
     return std::pair{!e.second->has_ended, e.second->asked.load()};
   });
-  oldest->second->thread.join();
   requests_.erase(oldest);
   return true;
 }
 
 void target_requests::stop() {
-  stopping_ = true;
-  for (auto& [key, e] : requests_) e->thread.join();
+  worker_.stop();
   requests_.clear();
 }
 

@@ -14,7 +14,6 @@
 #include <set>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <tl/expected.hpp>
 #include <utility>
 #include <vector>
@@ -22,6 +21,7 @@
 #include "messages/errc.hpp"
 #include "messages/schema/restores.pb.h"
 #include "runtime/backups/targets/catalog.hpp"
+#include "runtime/base/os/worker.hpp"
 
 namespace blixard::backups {
 
@@ -64,11 +64,6 @@ class target_requests {
   /// changes the target continues without its client.
   static constexpr std::chrono::seconds timeout{20};
 
-  target_requests() = default;
-  ~target_requests() { stop(); }
-  target_requests(const target_requests&) = delete;
-  target_requests& operator=(const target_requests&) = delete;
-
   /// Starts the request, or returns its status. Only the `caller` that started a request can see
   /// it.
   [[nodiscard]] tl::expected<pb::StoreReport, error> ask(const pb::StoreErrand& request,
@@ -85,15 +80,14 @@ class target_requests {
     std::atomic<clock::time_point> asked{clock::now()};  // time of the last poll; written by ask()
     std::atomic<bool> has_ended{false};                  // set by the request's thread, after `end`
     tl::expected<pb::StoreReport, error> end;
-    std::thread thread;
   };
   /// Frees a slot for a new request. Returns false if too many are running.
   [[nodiscard]] bool reserve_slot();
 
-  std::atomic<bool> stopping_{false};
   std::mutex creation_mutex_;  // see contact_settings::node
   std::map<std::pair<std::string, std::uint64_t>, std::unique_ptr<one>>
       requests_;  // by caller and id
+  worker worker_{"blixard-target", {.threads = known_max}};
 };
 
 }  // namespace blixard::backups

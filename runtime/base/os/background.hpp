@@ -15,6 +15,8 @@
 #include <chrono>
 #include <thread>
 
+#include "runtime/base/os/thread_watch.hpp"
+
 namespace blixard {
 
 class background {
@@ -28,6 +30,7 @@ class background {
   /// Sleeps briefly if the time slice is used up. Call it between steps that are much shorter than
   /// a time slice.
   void sleep_if_slice_used() {
+    thread_watch::progress();
     if (std::chrono::steady_clock::now() - since_ >= time_slice) rest();
   }
   void rest() {
@@ -37,6 +40,7 @@ class background {
   /// Call this between leaves when freeing a cow_tree. Every eighth call sleeps, which limits the
   /// rate to 264 objects in one burst and 5,000 in 10 ms.
   void throttle_freeing() {
+    thread_watch::progress();
     if (++freed_ % 8 == 0) std::this_thread::sleep_for(10 * rest_time);
   }
 

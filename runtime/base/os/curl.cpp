@@ -9,6 +9,7 @@
 #include <memory>
 #include <string_view>
 
+#include "runtime/base/os/thread_watch.hpp"
 #include "runtime/base/text/text_table.hpp"
 
 namespace blixard {
@@ -108,6 +109,7 @@ void set_mail_options(const curl_request& request, const Set& set) {
 
 int should_abort(void* stop, curl_off_t /*a*/, curl_off_t /*b*/, curl_off_t /*c*/,
                  curl_off_t /*d*/) {
+  thread_watch::progress();
   return static_cast<const std::atomic<bool>*>(stop)->load() ? 1 : 0;
 }
 

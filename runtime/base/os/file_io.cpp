@@ -6,6 +6,7 @@
 
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/thread_watch.hpp"
 
 namespace blixard {
 namespace {
@@ -18,6 +19,7 @@ tl::unexpected<error> file_failure(std::string_view what, int code) {
 
 tl::expected<std::size_t, error> read_up_to(int fd, std::uint64_t offset, std::span<std::byte> into,
                                             std::string_view what) {
+  thread_watch::progress();
   if (const int code = BLIXARD_FILE_FAULT("file.read", fd)) return file_failure(what, code);
   std::size_t done = 0;
   while (done < into.size()) {
@@ -50,6 +52,7 @@ tl::expected<void, error> read_at(int fd, std::uint64_t offset, std::span<std::b
 
 tl::expected<void, error> write_at(int fd, std::uint64_t offset, std::span<const std::byte> bytes,
                                    std::string_view what) {
+  thread_watch::progress();
   if (const int code = BLIXARD_FILE_FAULT("file.write", fd)) return file_failure(what, code);
   for (std::size_t done = 0; done < bytes.size();) {
     const auto n =
@@ -61,6 +64,7 @@ tl::expected<void, error> write_at(int fd, std::uint64_t offset, std::span<const
 }
 
 tl::expected<void, error> sync_data(int fd, std::string_view what) {
+  thread_watch::progress();
   if (const int code = BLIXARD_FILE_FAULT("file.sync", fd)) return file_failure(what, code);
   if (::fdatasync(fd) != 0) return file_failure(what, errno);
   return {};

@@ -27,6 +27,7 @@
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/log.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/thread_watch.hpp"
 
 namespace blixard {
 namespace {
@@ -96,7 +97,10 @@ class output_collector {
     bool is_running = true;
     while (is_running && enforce_limits()) {
       std::array<pollfd, 2> on{{{output_.get(), POLLIN, 0}, {process_.get(), POLLIN, 0}}};
-      ::poll(on.data(), on.size(), poll_timeout_ms());
+      {
+        const thread_watch::idle waiting;
+        ::poll(on.data(), on.size(), poll_timeout_ms());
+      }
       if (on[0].revents != 0 && read_block() == 0) output_.reset();
       // On a kernel without pidfds, the end of the output counts as the exit.
       is_running = process_ ? on[1].revents == 0 : static_cast<bool>(output_);

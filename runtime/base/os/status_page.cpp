@@ -11,10 +11,10 @@
 #include <utility>
 
 #include "messages/unique_fd.hpp"
-#include "runtime/base/os/background_writer.hpp"
 #include "runtime/base/os/page_file.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/worker.hpp"
 
 namespace blixard {
 namespace {
@@ -83,11 +83,18 @@ class status_page::published_file {
         written_.header[0] != page_magic)
       written_ = {};
     write();
-    writer_.emplace(
-        "blixard-status", [this] { write(); }, std::chrono::milliseconds{50});
+  }
+  ~published_file() {
+    writer_.stop();
+    write();
   }
 
-  void write_soon() { writer_->request(); }
+  [[nodiscard]] worker::outcome start() {
+    return writer_.start([this] {
+      while (writer_.wait(std::chrono::milliseconds{50})) write();
+    });
+  }
+  void write_soon() { writer_.wake(); }
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
 
  private:
@@ -128,7 +135,7 @@ class status_page::published_file {
   const unique_fd fd_;
   const detail::status_page_layout& page_;
   image written_;
-  std::optional<background_writer> writer_;
+  worker writer_{"blixard-status"};
 };
 
 status_page::status_page() : page_(std::make_unique<detail::status_page_layout>()) {}
@@ -147,7 +154,7 @@ tl::expected<std::unique_ptr<status_page>, error> status_page::create(const std:
   header.node = node.value();
   header.cluster = cluster.value();
   out->file_ = std::make_unique<published_file>(*std::move(fd), *out->page_);
-  return out;
+  return out->file_->start().map([&out] { return std::move(out); });
 }
 
 void status_page::probe_drive() const noexcept {

@@ -21,6 +21,7 @@
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
 #include "runtime/cli/shell/driver.hpp"
@@ -137,7 +138,7 @@ class viewer_session {
       print_note("the screen of " + vm_.name() + " is available at " + socket_.path() +
                  " until Ctrl-C");
     } else {
-      viewer_ = std::async(std::launch::async, [this, program] {
+      viewer_ = worker_.ask([this, program]() -> tl::expected<program_result, error> {
         program_options how;
         how.limit = {};
         how.should_continue = [this] { return !is_stopped_; };
@@ -149,8 +150,9 @@ class viewer_session {
       (void)ask_once(port_, connection.link().close_request());
     if (!viewer_.valid()) return {};
     const auto end = viewer_.get();
-    if (is_stopped_ || end.exit_code == 0) return {};
-    return tl::unexpected(make_error(errc::invalid_state, program + " failed: " + end.reason(),
+    if (!end) return tl::unexpected(end.error());
+    if (is_stopped_ || end->exit_code == 0) return {};
+    return tl::unexpected(make_error(errc::invalid_state, program + " failed: " + end->reason(),
                                      "set BLIXARD_VIEWER to another viewer, or use the web UI"));
   }
 
@@ -219,7 +221,8 @@ class viewer_session {
   std::list<viewer_connection> connections_;
   // written by this thread, read by the thread that waits for the viewer
   std::atomic<bool> is_stopped_{false};
-  std::future<program_result> viewer_;  // invalid if no viewer was started
+  std::future<tl::expected<program_result, error>> viewer_;  // invalid if no viewer was started
+  worker worker_{"blixard-viewer"};
 };
 
 }  // namespace

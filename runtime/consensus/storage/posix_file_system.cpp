@@ -12,9 +12,7 @@
 #include <cerrno>
 #include <chrono>
 #include <climits>
-#include <condition_variable>
 #include <cstring>
-#include <mutex>
 #include <random>
 #include <span>
 #include <system_error>
@@ -25,6 +23,7 @@
 #include "messages/unique_fd.hpp"
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/os/background.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/consensus/storage/file_system.hpp"
 
 namespace blixard::storage {
@@ -254,64 +253,26 @@ constexpr std::chrono::milliseconds between_frees{2};
 // it is the slow part. close_later() is thread-safe and starts the thread on first use.
 class posix_file_system::remover {
  public:
-  remover() = default;
-  remover(const remover&) = delete;
-  remover& operator=(const remover&) = delete;
-  ~remover() {
-    {
-      const std::lock_guard guard(lock_);
-      stopping_ = true;
-    }
-    changed_.notify_one();
-    if (thread_.joinable()) thread_.join();
-  }
-
+  /// Without a thread or room in the queue, the file is closed here.
   void close_later(unique_fd file) {
-    const std::lock_guard guard(lock_);
-    if (!thread_.joinable()) start();
-    if (!thread_.joinable()) return;  // no thread: the file is closed here
-    files_.push_back(std::move(file));
-    changed_.notify_one();
+    (void)worker_.post([this, file = std::move(file)] {
+      const background pace;
+      shrink(file);
+    });
   }
 
  private:
-  void start() {
-    try {
-      thread_ = std::thread([this] { run(); });
-    } catch (const std::system_error&) {
-      // The thread could not be created. The next call tries again.
-    }
-  }
-  void run() {
-    const background pace;
-    std::unique_lock guard(lock_);
-    for (;;) {
-      changed_.wait(guard, [this] { return stopping_ || !files_.empty(); });
-      if (files_.empty()) return;
-      auto batch = std::exchange(files_, {});
-      guard.unlock();
-      for (const auto& file : batch) shrink(file);
-      batch.clear();
-      guard.lock();
-    }
-  }
   // Truncates the file step by step. If truncation fails or this object is being destroyed, closing
   // the file frees the rest.
   void shrink(const unique_fd& file) {
     struct stat st {};
     if (::fstat(file.get(), &st) != 0 || st.st_nlink != 0) return;  // has another hard link
     for (off_t left = st.st_size - free_step_bytes; left > 0; left -= free_step_bytes) {
-      if (::ftruncate(file.get(), left) != 0) return;
-      std::unique_lock guard(lock_);
-      if (changed_.wait_for(guard, between_frees, [this] { return stopping_; })) return;
+      if (::ftruncate(file.get(), left) != 0 || !worker_.sleep(between_frees)) return;
     }
   }
 
-  std::mutex lock_;
-  std::condition_variable changed_;
-  std::vector<unique_fd> files_;  // under lock_
-  bool stopping_ = false;         // under lock_
-  std::thread thread_;            // started under lock_
+  worker worker_{"blixard-unlink", {.queued = 1024}};
 };
 
 posix_file_system::posix_file_system() : remover_(std::make_unique<remover>()) {}

@@ -7,7 +7,6 @@
 #include <array>
 #include <cerrno>
 #include <optional>
-#include <system_error>
 #include <utility>
 
 #include "messages/check.hpp"
@@ -53,17 +52,16 @@ std::unique_ptr<io_uring> open_uring(std::uint32_t entries) {
 }  // namespace
 
 io_queue::io_queue(std::uint32_t tags, int wake, bool may_use_uring)
-    : wake_(wake), transfers_(tags), uring_(may_use_uring ? open_uring(tags) : nullptr) {
+    : wake_(wake),
+      transfers_(tags),
+      uring_(may_use_uring ? open_uring(tags) : nullptr),
+      tasks_(tags),
+      worker_("blixard-file-io", {.threads = threads_max, .queued = tags}) {
   results_.reserve(tags);
 }
 
 io_queue::~io_queue() {
-  {
-    const std::scoped_lock lock{mutex_};
-    stopping_ = true;
-  }
-  has_task_.notify_all();
-  for (auto& thread : threads_) thread.join();
+  worker_.stop();
   if (!uring_) return;
   for (auto left = in_uring_ - io_uring_sq_ready(uring_.get()); left > 0;) {
     io_uring_cqe* done = nullptr;
@@ -111,49 +109,31 @@ bool io_queue::flush() {
 
 void io_queue::run(std::uint32_t tag, std::function<int()> work) {
   ++in_flight_;
-  std::unique_lock lock{mutex_};
-  if (tasks_.size() >= idle_threads_ && threads_.size() < threads_max) {
-    try {
-      threads_.emplace_back([this] { serve_tasks(); });
-    } catch (const std::system_error&) {
-      if (threads_.empty()) {
-        results_.push_back({tag, work()});
-        (void)::eventfd_write(wake_, 1);
-        return;
-      }
-    }
-  }
-  tasks_.push_back({tag, std::move(work)});
-  lock.unlock();
-  has_task_.notify_one();
+  tasks_.at(tag) = std::move(work);
+  if (!worker_.post([this, tag] { run_task(tag); })) run_task(tag);
 }
 
-void io_queue::serve_tasks() {
-  std::unique_lock lock{mutex_};
-  for (;;) {
-    ++idle_threads_;
-    has_task_.wait(lock, [this] { return stopping_ || !tasks_.empty(); });
-    --idle_threads_;
-    if (stopping_) return;
-    const auto next = tasks_.pop_front();
-    lock.unlock();
-    const int code = next.work();
-    lock.lock();
-    results_.push_back({next.tag, code});
-    if (results_.size() == 1) (void)::eventfd_write(wake_, 1);
-  }
+void io_queue::run_task(std::uint32_t tag) {
+  const int code = std::exchange(tasks_[tag], nullptr)();
+  const std::scoped_lock lock{mutex_};
+  results_.push_back({tag, code});
+  if (results_.size() == 1) (void)::eventfd_write(wake_, 1);
 }
 
 void io_queue::take_from_uring(std::vector<result>& into) {
   for (io_uring_cqe* done = nullptr; io_uring_peek_cqe(uring_.get(), &done) == 0;) {
     const auto tag = static_cast<std::uint32_t>(done->user_data);
-    const auto code = advance_transfer(transfers_[tag], done->res);
+    const int outcome = done->res;
     io_uring_cqe_seen(uring_.get(), done);
     --in_uring_;
-    if (code)
+    if (outcome == -ECANCELED) {  // the kernel could not start a thread for it
+      --in_flight_;
+      run(tag, [this, tag] { return transfer_blocking(transfers_[tag]); });
+    } else if (const auto code = advance_transfer(transfers_[tag], outcome)) {
       into.push_back({tag, *code});
-    else
+    } else {
       submit_to_uring(tag);
+    }
   }
 }
 

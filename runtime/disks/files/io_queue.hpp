@@ -5,17 +5,14 @@
 // steady state, nothing is allocated.
 #pragma once
 
-#include <condition_variable>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <mutex>
 #include <span>
-#include <thread>
 #include <vector>
-
-#include "runtime/net/routing/ring.hpp"
+#include "runtime/base/os/worker.hpp"
 
 struct io_uring;
 
@@ -46,7 +43,7 @@ class io_queue {
   io_queue& operator=(const io_queue&) = delete;
 
   void submit(std::uint32_t tag, const transfer& what);
-  /// Runs `work` on a thread. It returns an errno value, or 0.
+  /// Runs `work` on a thread, or here if none starts. It returns an errno value, or 0.
   void run(std::uint32_t tag, std::function<int()> work);
   /// Passes the submitted operations to the kernel. Returns false if the kernel is short of memory;
   /// call it again soon.
@@ -60,14 +57,9 @@ class io_queue {
   void take_results(std::vector<result>& into);
 
  private:
-  struct task {
-    std::uint32_t tag = 0;
-    std::function<int()> work;
-  };
-
   void submit_to_uring(std::uint32_t tag);
   void take_from_uring(std::vector<result>& into);
-  void serve_tasks();
+  void run_task(std::uint32_t tag);
 
   const int wake_;
   std::vector<transfer> transfers_;  // by tag: what is left to transfer
@@ -75,13 +67,10 @@ class io_queue {
   std::unique_ptr<io_uring> uring_;
   std::size_t in_uring_ = 0;
 
-  std::vector<std::thread> threads_;
-  std::mutex mutex_;  // protects the members below
-  std::condition_variable has_task_;
-  routing::ring<task> tasks_;
+  std::vector<std::function<int()>> tasks_;  // by tag, so that the worker's jobs stay small
+  std::mutex mutex_;                         // protects results_
   std::vector<result> results_;
-  std::size_t idle_threads_ = 0;
-  bool stopping_ = false;
+  worker worker_;
 };
 
 }  // namespace blixard::disks

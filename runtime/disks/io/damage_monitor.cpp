@@ -69,20 +69,11 @@ void expire_in(const std::string& data_dir, const std::string& disk, age_clock c
 damage_monitor::damage_monitor(std::string data_dir, writer_info who)
     : data_dir_(std::move(data_dir)), self_(who.self), who_(std::move(who)) {}
 
-damage_monitor::~damage_monitor() {
-  {
-    const std::scoped_lock lock{mutex_};
-    stopping_ = true;
-  }
-  stopped_.notify_all();
-  if (thread_.joinable()) thread_.join();
-}
-
 void damage_monitor::set_cluster(cluster_id cluster, address_fn address_of) {
   const std::scoped_lock lock{mutex_};
   who_.cluster = cluster;
   address_of_ = std::move(address_of);
-  if (!thread_.joinable()) thread_ = std::thread{[this] { run(); }};
+  if (!std::exchange(has_started_, true)) worker_.start_or_retry([this] { run(); });
 }
 
 void damage_monitor::set_disks(const std::string& owner, std::vector<disk_ptr> disks) {
@@ -155,7 +146,7 @@ bool damage_monitor::fetch(const pb::Disk& disk, const damaged_block& wanted) {
                             !is_recorded_as_damaged(rules, {0, range}, c.node);
     const auto address = address_of(c.node);
     if (c.node == self_ || address.empty() || (fix.intact == 0 && !is_current)) return false;
-    idle_link to{who, stopping_};
+    idle_link to{who, worker_.stop_flag()};
     const auto got = to.open(c.node, address, 0).and_then([&] {
       return to.call(
           {.what = verb::peek, .offset = range * range_bytes, .length = wanted.into.size()},
@@ -210,7 +201,7 @@ std::vector<pb::CopiesChange> damage_monitor::take_reports() {
 
 void damage_monitor::run() {
   std::unique_lock lock{mutex_};
-  for (std::uint64_t round = 0; !stopping_; ++round) {
+  for (std::uint64_t round = 0; !worker_.is_stopping(); ++round) {
     std::vector<disk_ptr> disks;
     for (const auto& [owner, all] : disks_) std::ranges::copy(all, std::back_inserter(disks));
     const auto clock = round % expire_every_rounds == 1 ? clock_ : std::nullopt;
@@ -234,7 +225,7 @@ void damage_monitor::run() {
     reports_ = std::move(reports);
     for (auto& [id, pending] : damage_) ++pending.attempts;
     std::erase_if(damage_, [](auto& one) { return one.second.attempts > damage_attempts_max; });
-    stopped_.wait_for(lock, monitor_every, [this] { return stopping_.load(); });
+    worker_.wait(lock, monitor_every);
   }
 }
 

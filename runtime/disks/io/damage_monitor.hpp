@@ -8,18 +8,16 @@
 // All functions are thread-safe.
 #pragma once
 
-#include <atomic>
-#include <condition_variable>
 #include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/disks/files/disk_view.hpp"
 #include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/io/link.hpp"
@@ -34,9 +32,6 @@ class damage_monitor {
 
   /// `who` has no disks.
   damage_monitor(std::string data_dir, writer_info who);
-  ~damage_monitor();
-  damage_monitor(const damage_monitor&) = delete;
-  damage_monitor& operator=(const damage_monitor&) = delete;
 
   /// Starts the monitor, or updates the addresses.
   void set_cluster(cluster_id cluster, address_fn address_of);
@@ -71,16 +66,15 @@ class damage_monitor {
 
   const std::string data_dir_;
   const node_id self_;
-  std::atomic<bool> stopping_{false};  // written under mutex_
-  mutable std::mutex mutex_;           // protects the members below
-  std::condition_variable stopped_;
+  mutable std::mutex mutex_;  // protects the members below
+  bool has_started_ = false;
   writer_info who_;
   address_fn address_of_;
   std::optional<age_clock> clock_;
   std::map<std::string, std::vector<disk_ptr>> disks_;  // those with a replica here, by owner
   std::map<std::string, unreported> damage_;            // by pb::Disk.id
   std::vector<pb::CopiesChange> reports_;
-  std::thread thread_;
+  worker worker_{"blixard-damage"};
 };
 
 }  // namespace blixard::disks

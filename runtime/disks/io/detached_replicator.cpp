@@ -37,27 +37,25 @@ detached_replicator::detached_replicator(settings s)
 detached_replicator::~detached_replicator() { stop(); }
 
 void detached_replicator::stop() {
+  worker_.request_stop();
   {
     const std::scoped_lock lock{mutex_};
-    stopping_ = true;
-    update_workers();
+    update_lanes();
   }
-  changed_.notify_all();
-  for (auto& w : workers_)
-    if (w.thread.joinable()) w.thread.join();
+  worker_.stop();
 }
 
-detached_replicator::worker& detached_replicator::worker_for(const task& t) {
+detached_replicator::lane& detached_replicator::lane_for(const task& t) {
   const bool is_local_and_long = t.rules.verify != 0 || !t.undone_from.empty();
-  auto& [for_short_tasks, for_local_tasks, for_full_copies] = workers_;
+  auto& [for_short_tasks, for_local_tasks, for_full_copies] = lanes_;
   if (t.turn == replication::turn_state::full_copy) return for_full_copies;
   return is_local_and_long ? for_local_tasks : for_short_tasks;
 }
 
-void detached_replicator::update_workers() {
-  for (auto& w : workers_) {
+void detached_replicator::update_lanes() {
+  for (auto& w : lanes_) {
     const auto wanted = std::ranges::find(tasks_, w.current);
-    if (stopping_ || wanted == tasks_.end())
+    if (worker_.is_stopping() || wanted == tasks_.end())
       w.cancelled = true;
     else
       w.bandwidth = replication::stricter_limit(bandwidth_, wanted->bandwidth.bytes_per_second);
@@ -67,7 +65,7 @@ void detached_replicator::update_workers() {
 void detached_replicator::set_bandwidth(std::uint64_t limit) {
   const std::scoped_lock lock{mutex_};
   bandwidth_ = limit;
-  update_workers();
+  update_lanes();
 }
 
 bool detached_replicator::is_wanted(const task& t) const {
@@ -75,56 +73,55 @@ bool detached_replicator::is_wanted(const task& t) const {
 }
 
 void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
-  {
-    const std::scoped_lock lock{mutex_};
-    cluster_ = cluster;
-    tasks_ = std::move(all);
-    std::erase_if(finished_, [this](const task& t) { return !is_wanted(t); });
-    std::erase_if(last_errors_, [this](const auto& n) {
-      return std::ranges::find(tasks_, n.first, &task::key) == tasks_.end();
-    });
-    update_workers();
-    for (const auto& t : tasks_)
-      if (auto& w = worker_for(t); !stopping_ && !w.thread.joinable())
-        w.thread = std::thread{[this, &w] { run(w); }};
-  }
-  changed_.notify_all();
+  const std::scoped_lock lock{mutex_};
+  cluster_ = cluster;
+  tasks_ = std::move(all);
+  std::erase_if(finished_, [this](const task& t) { return !is_wanted(t); });
+  std::erase_if(last_errors_, [this](const auto& n) {
+    return std::ranges::find(tasks_, n.first, &task::key) == tasks_.end();
+  });
+  update_lanes();
+  for (const auto& t : tasks_)
+    if (auto& w = lane_for(t); !std::exchange(w.has_started, true))
+      worker_.start_or_retry([this, &w] { run(w); });
+  worker_.wake();
 }
 
 void detached_replicator::release(const std::string& disk) {
   std::unique_lock lock{mutex_};
   const auto uses_disk = [&](const task& t) { return task_uses(t, disk); };
   std::erase_if(tasks_, uses_disk);
-  update_workers();
-  changed_.wait(lock, [&] { return std::ranges::none_of(workers_, uses_disk, &worker::current); });
+  update_lanes();
+  worker_.wait(lock, worker::forever,
+               [&] { return std::ranges::none_of(lanes_, uses_disk, &lane::current); });
 }
 
-void detached_replicator::run(worker& w) {
+void detached_replicator::run(lane& w) {
   std::unique_lock lock{mutex_};
   const auto is_due = [&](const task& t) {
-    const auto is_in_the_way = [&t](const worker& other) {
+    const auto is_in_the_way = [&t](const lane& other) {
       return task_uses(other.current, t.disk) || task_uses(other.current, t.undone_from);
     };
-    return &worker_for(t) == &w && std::ranges::find(finished_, t) == finished_.end() &&
-           std::ranges::none_of(workers_, is_in_the_way);
+    return &lane_for(t) == &w && std::ranges::find(finished_, t) == finished_.end() &&
+           std::ranges::none_of(lanes_, is_in_the_way);
   };
-  while (!stopping_) {
+  while (!worker_.is_stopping()) {
     const auto next = std::ranges::find_if(tasks_, is_due);
     if (next == tasks_.end()) {
-      changed_.wait(lock);
+      worker_.wait(lock);
       continue;
     }
     // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): used after the unlock
     const task now = *next;
     w.current = now;
     w.cancelled = false;
-    update_workers();
+    update_lanes();
     lock.unlock();
     const auto done = replicate(now, w);
     if (done) settings_.done(now);
     lock.lock();
     w.current = {};
-    changed_.notify_all();
+    worker_.wake();
     if (done) {
       if (is_wanted(now)) finished_.push_back(now);
       continue;
@@ -134,7 +131,7 @@ void detached_replicator::run(worker& w) {
     // Move the failed task to the back, so that it does not block the others.
     if (const auto same = std::ranges::find(tasks_, now); same != tasks_.end())
       std::rotate(same, same + 1, tasks_.end());
-    changed_.wait_for(lock, settings_.again, [&] { return stopping_ || !is_wanted(now); });
+    worker_.wait(lock, settings_.again, [&] { return !is_wanted(now); });
   }
 }
 
@@ -155,7 +152,7 @@ tl::unexpected<error> detached_replicator::report_unusable(const task& t, const 
 }
 
 /// Creates a disk from another one and a set of its saved blocks.
-tl::expected<void, error> detached_replicator::undo(const task& t, const worker& w) {
+tl::expected<void, error> detached_replicator::undo(const task& t, const lane& w) {
   const auto from = directory_of(settings_.data_dir, t.undone_from);
   const auto to = directory_of(settings_.data_dir, t.disk);
   const auto path = to + "/filling";
@@ -172,7 +169,9 @@ tl::expected<void, error> detached_replicator::undo(const task& t, const worker&
   auto done = place_disk(settings_.data_dir, t.disk, t.pool)
                   .and_then([&] { return make_directory(to); })
                   .and_then([&] { return disk_view::open(source, [&w] { return !w.cancelled; }); })
-                  .and_then([&](disk_view view) { return view.copy_to(path, [](auto, auto) {}); })
+                  .and_then([&](disk_view view) {
+                    return view.copy_to(path, [](auto, auto) { thread_watch::progress(); });
+                  })
                   .and_then([&](bool) {
                     const unique_fd file{::open(path.c_str(), O_WRONLY | O_CLOEXEC)};
                     return put_back_blocks(from, t.saved_ms, file.get());
@@ -185,7 +184,7 @@ tl::expected<void, error> detached_replicator::undo(const task& t, const worker&
   });
 }
 
-tl::expected<void, error> detached_replicator::replicate(const task& t, const worker& w) {
+tl::expected<void, error> detached_replicator::replicate(const task& t, const lane& w) {
   const auto directory = directory_of(settings_.data_dir, t.disk);
   const auto path = directory + "/data";
   // A missing mount may be temporary, so it does not make the replica unfit.

@@ -12,20 +12,19 @@
 #include <array>
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 #include <tl/expected.hpp>
 #include <vector>
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "runtime/base/os/log.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/disks/replication/detached.hpp"
 
 namespace blixard::net {
@@ -72,33 +71,32 @@ class detached_replicator {
   [[nodiscard]] damage_monitor& monitor() const noexcept { return *monitor_; }
 
  private:
-  struct worker {
+  struct lane {
     task current;                        // its `disk` is empty if there is none
     std::atomic<bool> cancelled{false};  // this and the next: written under mutex_
     std::atomic<std::uint64_t> bandwidth{0};
-    std::thread thread;
+    bool has_started = false;
   };
 
-  void run(worker& w);
-  [[nodiscard]] worker& worker_for(const task& t);
-  void update_workers();                              // requires mutex_
+  void run(lane& w);
+  [[nodiscard]] lane& lane_for(const task& t);
+  void update_lanes();                                // requires mutex_
   [[nodiscard]] bool is_wanted(const task& t) const;  // requires mutex_
-  [[nodiscard]] tl::expected<void, error> replicate(const task& t, const worker& w);
-  [[nodiscard]] tl::expected<void, error> undo(const task& t, const worker& w);
+  [[nodiscard]] tl::expected<void, error> replicate(const task& t, const lane& w);
+  [[nodiscard]] tl::expected<void, error> undo(const task& t, const lane& w);
   void log_failure(const task& t, const std::string& why);
   [[nodiscard]] tl::unexpected<error> report_unusable(const task& t, const char* why) const;
 
   const settings settings_;
   const std::unique_ptr<damage_monitor> monitor_;
   mutable std::mutex mutex_;  // protects the members below
-  std::condition_variable changed_;
   cluster_id cluster_;
   std::vector<task> tasks_;
   std::vector<task> finished_;                      // a subset of tasks_
   std::map<std::string, std::string> last_errors_;  // the last logged error, by disk key
-  bool stopping_ = false;
   std::uint64_t bandwidth_ = 0;
-  std::array<worker, 3> workers_;
+  std::array<lane, 3> lanes_;
+  worker worker_{"blixard-idle", {.threads = lanes_.size()}};
 };
 
 }  // namespace blixard::disks

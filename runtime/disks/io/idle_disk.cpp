@@ -11,6 +11,7 @@
 
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/file_io.hpp"
+#include "runtime/base/os/thread_watch.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/disks/files/direct_io.hpp"
 #include "runtime/disks/files/extents.hpp"
@@ -220,6 +221,7 @@ class real_idle_files final : public replication::idle_files {
 
  private:
   static void sleep_ms(std::uint64_t ms) {
+    const thread_watch::idle waiting;
     std::this_thread::sleep_for(std::chrono::milliseconds{ms});
   }
 

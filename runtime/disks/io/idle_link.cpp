@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/thread_watch.hpp"
 #include "runtime/base/text/text_table.hpp"
 
 namespace blixard::disks {
@@ -34,6 +35,7 @@ tl::expected<void, error> idle_link::until(const F& is_done) {
       return tl::unexpected(make_error(errc::timeout, "it does not answer"));
     if (to_.wants_flush())
       if (auto ok = to_.flush(); !ok) return ok;
+    thread_watch::progress();
     pollfd one{to_.fd(), to_.events(), 0};
     if (::poll(&one, 1, cancellation_poll_ms) <= 0) continue;
     if (auto ok = to_.turn(); !ok) return ok;

@@ -40,16 +40,12 @@ tl::expected<void, error> check_data_files(const std::vector<local_disk>& files)
 
 local_jobs::local_jobs(const std::vector<local_disk>& files, const layout& where,
                        std::function<void(local_result)> done)
-    : files_(files),
-      layout_(where),
-      done_(std::move(done)),
-      scratch_(range_bytes),
-      worker_([this](local_job& job) { run_job(job); }) {}
+    : files_(files), layout_(where), done_(std::move(done)), scratch_(range_bytes) {}
 
 bool local_jobs::post(local_job job) {
   for (const auto& file : files_) job.changes.push_back(file.changes);
   return (job.changes.front() || job.what == local_job::kind::stamp) &&
-         worker_.post(std::move(job));
+         worker_.post([this, job = std::move(job)] { run_job(job); });
 }
 
 void local_jobs::run_job(const local_job& job) {

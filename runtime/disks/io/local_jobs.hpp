@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "messages/buffer.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/disks/files/change_file.hpp"
 #include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/direct_io.hpp"
 #include "runtime/disks/files/stored_checksums.hpp"
 #include "runtime/disks/io/layout.hpp"
-#include "runtime/disks/io/worker.hpp"
 #include "runtime/disks/replication/relay.hpp"
 
 namespace blixard::disks {
@@ -113,7 +113,7 @@ class local_jobs {
   aligned_buffer scratch_;
   std::vector<std::unique_ptr<checksum_list>> lists_;  // by disk
   std::atomic<std::uint64_t> busy_since_ms_{0};
-  worker<local_job> worker_;
+  worker worker_{"blixard-local", {.queued = 65'536}};  // far more than a relay has in progress
 };
 
 }  // namespace blixard::disks

@@ -5,9 +5,9 @@
 
 #include <atomic>
 #include <mutex>
-#include <thread>
 #include <utility>
 
+#include "runtime/base/os/worker.hpp"
 #include "runtime/disks/io/relay_shell.hpp"
 
 namespace blixard::disks {
@@ -25,8 +25,8 @@ void signal(const unique_fd& event) {
 class relay_thread::impl {
  public:
   ~impl() {
-    post([this] { stopping_ = true; });
-    if (thread_.joinable()) thread_.join();
+    thread_.request_stop();
+    signal(wake_);
   }
 
   tl::expected<void, error> start(settings s) {
@@ -36,8 +36,7 @@ class relay_thread::impl {
     auto shell = relay_shell::open(std::move(s), wake_.get());
     if (!shell) return tl::unexpected(shell.error());
     shell_ = std::move(*shell);
-    thread_ = std::thread{[this] { run(); }};
-    return {};
+    return thread_.start([this] { run(); });
   }
 
   /// Runs `change` under the mutex and wakes the thread.
@@ -75,10 +74,10 @@ class relay_thread::impl {
     relay_shell::commands now;
     for (;;) {
       shell_->wait();
+      if (thread_.is_stopping()) return;
       const bool frozen = freeze_->is_frozen;
       {
         const std::scoped_lock lock{mutex_};
-        if (stopping_) return;
         // Orders that arrive during a freeze stay queued until the thaw.
         if (!frozen && !shell_->is_frozen())
           now = std::exchange(commands_, {.qemu_ended = commands_.qemu_ended});
@@ -108,10 +107,9 @@ class relay_thread::impl {
   const unique_fd& wake_ = freeze_->wake;
   const unique_fd updated_ = make_event();
   std::mutex mutex_;
-  bool stopping_ = false;  // protected by mutex_
-  updates updates_;        // protected by mutex_
+  updates updates_;  // protected by mutex_
   std::unique_ptr<relay_shell> shell_;
-  std::thread thread_;
+  worker thread_{"blixard-relay"};
 };
 
 relay_thread::relay_thread(std::unique_ptr<impl> i) : impl_(std::move(i)) {}

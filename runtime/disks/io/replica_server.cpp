@@ -5,9 +5,7 @@
 
 #include <fcntl.h>
 #include <algorithm>
-#include <condition_variable>
 #include <cstring>
-#include <system_error>
 #include <utility>
 
 #include "messages/check.hpp"
@@ -48,24 +46,12 @@ replica_server::replica_server(replica_server_owner& owner, std::string data_dir
       timeout_(p),
       writer_(writer),
       wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-      pending_stream_(std::move(stream)) {
-  syncer_.emplace([this](sync_job& job) { do_sync(job); });
-  worker_.emplace([this](worker_job& job) { do_job(job); });
-}
+      pending_stream_(std::move(stream)) {}
 
-replica_server::~replica_server() {
-  end();
-  if (thread_.joinable()) thread_.join();
-}
+replica_server::~replica_server() { end(); }
 
 bool replica_server::start() {
-  if (!wake_) return false;
-  try {
-    thread_ = std::thread{[this] { run(); }};
-  } catch (const std::system_error&) {
-    return false;
-  }
-  return true;
+  return wake_ && thread_.start([this] { run(); });
 }
 
 void replica_server::end() noexcept {
@@ -80,19 +66,18 @@ void replica_server::run() {
   stream_ = std::make_unique<message_stream>(std::move(pending_stream_));
   began_ = received_at_ = sent_at_ = clock::now();
   error why = make_error(errc::unavailable, "this node closed the connection");
-  try {
+  {
     const std::scoped_lock lock{stream_mutex_};
-    const std::jthread keepalives{[this](const std::stop_token& stop) { send_keepalives(stop); }};
-    while (!ending_)
-      if (auto ok = turn(); !ok) {
-        why = ok.error();
-        ending_ = true;
-      }
-  } catch (const std::system_error&) {
-    end_without_thread();
+    worker keepalives{"blixard-alive"};
+    auto ok = keepalives.start([&] {
+      while (keepalives.sleep(alive_every)) send_keepalive();
+    });
+    while (ok && !ending_) ok = turn();
+    if (!ok) why = ok.error();
+    ending_ = true;
   }
-  syncer_.reset();
-  worker_.reset();
+  syncer_.stop();
+  worker_.stop();
   results_.clear();
   for (auto& disk : disks_)
     if (const auto closing = std::move(disk)) closing->changes().close();
@@ -117,7 +102,10 @@ tl::expected<void, error> replica_server::turn() {
   const auto events = stream_->events();
   std::array<pollfd, 2> fds{
       {{stream_->fd(), is_full ? short{POLLOUT} : events, 0}, {wake_.get(), POLLIN, 0}}};
-  (void)::poll(fds.data(), fds.size(), wait_ms(clock::now()));
+  {
+    const thread_watch::idle waiting;
+    (void)::poll(fds.data(), fds.size(), wait_ms(clock::now()));
+  }
   if (fds[1].revents != 0) {
     std::uint64_t count = 0;
     [[maybe_unused]] const auto n = ::read(wake_.get(), &count, sizeof count);
@@ -242,16 +230,11 @@ auto replica_server::with_keepalives(const F& slow_work) {
 }
 
 /// Also sends the replies to earlier writes, which may be waiting behind a slow one.
-void replica_server::send_keepalives(const std::stop_token& stop) {
-  std::mutex unshared;
-  std::condition_variable_any never;
-  std::unique_lock sleeping{unshared};
-  while (!never.wait_for(sleeping, stop, alive_every, [&stop] { return stop.stop_requested(); })) {
-    const std::unique_lock lock{stream_mutex_, std::try_to_lock};
-    if (!lock) continue;
-    if (stream_->queued_bytes() == 0) stream_->send({.what = verb::alive});
-    (void)stream_->flush();
-  }
+void replica_server::send_keepalive() {
+  const std::unique_lock lock{stream_mutex_, std::try_to_lock};
+  if (!lock) return;
+  if (stream_->queued_bytes() == 0) stream_->send({.what = verb::alive});
+  (void)stream_->flush();
 }
 
 void replica_server::repair(const message_stream::received& m) {
@@ -299,7 +282,8 @@ void replica_server::begin_sync() {
   cached_bytes_ += std::exchange(dirty_bytes_, 0);
   const bool evicts = cached_bytes_ >= unsynced_max_bytes;
   if (evicts) cached_bytes_ = 0;
-  if (!syncer_->post({written_, std::exchange(dirty_, 0), evicts})) end_without_thread();
+  hand_over(syncer_,
+            [this, job = sync_job{written_, std::exchange(dirty_, 0), evicts}] { do_sync(job); });
 }
 
 // Answers the requests that were waiting for this sync.
@@ -312,7 +296,7 @@ void replica_server::synced(const sync_job& job, const message& outcome, const s
       reply(w.what, tl::unexpected(*sync_error_));
     } else if (w.what.what == verb::stamp) {
       ++worker_jobs_;
-      if (!worker_->post({w.what, {}, {}})) end_without_thread();
+      hand_over(worker_, [this, stamp = w.what] { do_job({stamp, {}, {}}); });
     } else {
       reply(w.what, {});
     }
@@ -321,7 +305,7 @@ void replica_server::synced(const sync_job& job, const message& outcome, const s
   if (!waiting_.empty()) begin_sync();
 }
 
-void replica_server::do_sync(sync_job& job) {
+void replica_server::do_sync(const sync_job& job) {
   result r;
   r.synced = job;
   for (std::size_t i = 0; i < disks_max; ++i) {
@@ -336,8 +320,10 @@ void replica_server::do_sync(sync_job& job) {
     if ((job.disks >> i & 1U) != 0) disks_[i]->evict();
 }
 
-/// Closes the connection. The writer reconnects later.
-void replica_server::end_without_thread() noexcept { ending_ = true; }
+/// Closes the connection if the worker refuses the job. The writer reconnects later.
+void replica_server::hand_over(worker& to, worker::job job) {
+  if (!to.post(std::move(job))) ending_ = true;
+}
 
 // ---------------------------------------------------------------- worker jobs
 
@@ -354,11 +340,11 @@ tl::expected<void, error> replica_server::post_job(const message_stream::receive
     job.text = body.substr(uuid_bytes);
   }
   ++worker_jobs_;
-  if (!worker_->post(std::move(job))) end_without_thread();
+  hand_over(worker_, [this, job = std::move(job)] { do_job(job); });
   return {};
 }
 
-void replica_server::do_job(worker_job& job) {
+void replica_server::do_job(const worker_job& job) {
   result r;
   r.reply = job.what;
   tl::expected<void, error> done;

@@ -20,20 +20,18 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <stop_token>
 #include <string>
-#include <thread>
 #include <tl/expected.hpp>
 #include <vector>
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/io/flush_predictor.hpp"
 #include "runtime/disks/io/message_stream.hpp"
 #include "runtime/disks/io/wire.hpp"
-#include "runtime/disks/io/worker.hpp"
 
 namespace blixard::disks {
 
@@ -118,7 +116,7 @@ class replica_server {
   [[nodiscard]] tl::expected<void, error> serve(const message_stream::received& m);
   template <class F>
   auto with_keepalives(const F& slow_work);
-  void send_keepalives(const std::stop_token& stop);
+  void send_keepalive();
   void repair(const message_stream::received& m);
   void write(const message_stream::received& m);
   void wait_for_sync(const message& m);
@@ -128,17 +126,17 @@ class replica_server {
   void process_results();
   void reply(message m, const tl::expected<void, error>& outcome);
   void post_result(result r);
-  void end_without_thread() noexcept;
+  void hand_over(worker& to, worker::job job);
 
   // These run on the worker and syncer threads.
   [[nodiscard]] tl::expected<void, error> keep_mark(const message_stream::received& m);
-  void do_job(worker_job& job);
+  void do_job(const worker_job& job);
   [[nodiscard]] tl::expected<void, error> open(const worker_job& job, result& to);
   [[nodiscard]] tl::expected<void, error> read_or_hash(const worker_job& job, result& to);
   [[nodiscard]] tl::expected<void, error> peek(const worker_job& job, result& to) const;
   [[nodiscard]] tl::expected<void, error> use_change_map(const worker_job& job, result& to);
   [[nodiscard]] tl::expected<void, error> put_stamps(const worker_job& job);
-  void do_sync(sync_job& job);
+  void do_sync(const sync_job& job);
 
   replica_server_owner& owner_;
   const std::string data_dir_;
@@ -146,12 +144,11 @@ class replica_server {
   const node_id writer_;
   std::atomic<bool> ending_{false};
   unique_fd wake_;
-  std::thread thread_;
 
   net::tls_scratch scratch_;
   std::unique_ptr<net::byte_stream> pending_stream_;  // until run() moves it to stream_
   std::unique_ptr<message_stream> stream_;
-  // Held by the server's thread, except while it writes to a file. send_keepalives() may then use
+  // Held by the server's thread, except while it writes to a file. send_keepalive() may then use
   // stream_.
   std::mutex stream_mutex_;
   clock::time_point began_{};
@@ -178,9 +175,11 @@ class replica_server {
   std::vector<result> results_;  // protected by mutex_
   std::vector<result> processing_;
 
-  std::optional<worker<sync_job>> syncer_;
-  std::optional<worker<worker_job>> worker_;
   std::uint64_t writer_generation_ = 0;  // the writer's generation; worker thread only
+
+  worker syncer_{"blixard-sync", {.queued = 1}};
+  worker worker_{"blixard-replica", {.queued = 65'536}};  // jobs_max, and the stamps of a sync
+  worker thread_{"blixard-receive"};
 };
 
 }  // namespace blixard::disks

@@ -24,6 +24,7 @@
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/thread_watch.hpp"
 #include "runtime/disks/files/saved_blocks.hpp"
 
 namespace blixard::disks {
@@ -189,6 +190,7 @@ pool_result move_saved_blocks(const std::string& data_dir, const std::string& di
 
 directory_lock::directory_lock(const std::string& path)
     : fd_(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {
+  const thread_watch::idle waiting;
   while (::flock(fd_.get(), LOCK_EX) != 0 && errno == EINTR) {
   }
 }

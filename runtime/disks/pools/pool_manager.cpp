@@ -90,16 +90,6 @@ const pb::Pool* find_pool(const std::vector<pb::Pool>& all, const std::string& n
 
 }  // namespace
 
-void pool_manager::stop() {
-  {
-    const std::scoped_lock lock{mutex_};
-    stopping_ = true;
-  }
-  changed_.notify_all();
-  for (auto* thread : {&checker_, &mover_})
-    if (thread->joinable()) thread->join();
-}
-
 void pool_manager::set_pools(cluster_id cluster, std::vector<pb::Pool> pools,
                              const pb::NodeSurvey& survey) {
   if (find_pool(pools, {}) == nullptr) pools.emplace(pools.begin());
@@ -111,11 +101,11 @@ void pool_manager::set_pools(cluster_id cluster, std::vector<pb::Pool> pools,
   survey_ = survey;
   if (!survey_.is_wanted()) listing_.Clear();
   cluster_ = cluster;
-  recorded_ = std::move(pools);
-  if (is_check_due_) changed_.notify_all();
-  if (checker_.joinable() || stopping_) return;
-  checker_ = std::thread{[this] { run_checker(); }};
-  mover_ = std::thread{[this] { run_mover(); }};
+  const bool is_first = std::exchange(recorded_, std::move(pools)).empty();
+  if (is_check_due_) worker_.wake();
+  if (!is_first) return;
+  worker_.start_or_retry([this] { run_checker(); });
+  worker_.start_or_retry([this] { run_mover(); });
 }
 
 void pool_manager::set_members(std::set<node_id> members) {
@@ -147,7 +137,7 @@ void pool_manager::set_replicas(const std::string& owner, std::vector<wanted_rep
       const bool stays = !replicas.empty() && std::ranges::count(owned_[owner], disk) != 0;
       if (!stays && old != replicas_.end() && old->second.owner == owner) replicas_.erase(old);
     }
-  if (has_news || has_new_descriptions_) changed_.notify_all();
+  if (has_news || has_new_descriptions_) worker_.wake();
 }
 
 void pool_manager::forget_replicas() {
@@ -180,8 +170,9 @@ tl::expected<void, error> pool_manager::place_replica(const std::string& disk) {
   const auto directory = directory_of(settings_.data_dir, disk);
   if (::access(directory.c_str(), F_OK) == 0 && !has_only_saved_blocks(directory)) return {};
   lock.lock();
-  if (!linked_pools(settings_.data_dir).empty() &&
-      !changed_.wait_for(lock, replica_record_timeout, is_known))
+  const bool has_pools = !linked_pools(settings_.data_dir).empty();
+  if (has_pools) worker_.wait(lock, replica_record_timeout, is_known);
+  if (has_pools && !is_known())
     return tl::unexpected(
         make_error(errc::unavailable, "this node does not know the replica's pool yet"));
   const auto pool = is_known() ? replicas_[disk].wanted.pool : std::string{};
@@ -191,9 +182,8 @@ tl::expected<void, error> pool_manager::place_replica(const std::string& disk) {
 
 wanted_replica pool_manager::record_of(const std::string& disk) {
   std::unique_lock lock{mutex_};
-  const bool is_known =
-      changed_.wait_for(lock, optional_record_timeout, [&] { return replicas_.contains(disk); });
-  return is_known ? replicas_[disk].wanted : wanted_replica{};
+  worker_.wait(lock, optional_record_timeout, [&] { return replicas_.contains(disk); });
+  return replicas_.contains(disk) ? replicas_[disk].wanted : wanted_replica{};
 }
 
 std::string pool_manager::prepare_start(const std::vector<std::string>& disks, bool waits,
@@ -208,7 +198,7 @@ std::string pool_manager::prepare_start(const std::vector<std::string>& disks, b
         r.is_awaited, waits && r.found_in && (r.problem.empty() || r.failed_ms < since_ms));
     if (r.is_awaited && !was_awaited) {
       r.retry_ms = r.locked_since_ms = 0;
-      changed_.notify_all();
+      worker_.wake();
     }
     if (disk == moving_ && !waits) is_cancelled_ = true;
     if (disk == moving_ || (r.is_awaited && out.empty()))
@@ -382,7 +372,7 @@ void pool_manager::describe_replicas(std::unique_lock<std::mutex>& lock) {
   const auto cluster = cluster_;
   lock.unlock();
   std::erase_if(due, [&](const auto& one) {
-    return stopping_ ||
+    return worker_.is_stopping() ||
            !describe_disk(directory_of(settings_.data_dir, one.first), cluster, one.second);
   });
   lock.lock();
@@ -393,7 +383,7 @@ void pool_manager::describe_replicas(std::unique_lock<std::mutex>& lock) {
 
 void pool_manager::run_checker() {
   std::unique_lock lock{mutex_};
-  for (std::uint64_t checks = 1; !stopping_; ++checks) {
+  for (std::uint64_t checks = 1; !worker_.is_stopping(); ++checks) {
     is_check_due_ = false;
     const auto cluster = cluster_;
     const auto recorded = recorded_;
@@ -422,20 +412,19 @@ void pool_manager::run_checker() {
     if (registered_bytes_ == 0) registered_bytes_ = measured_.front().size_bytes();
     if (!linked.empty()) {
       for (auto& [disk, r] : replicas_) locate(r);
-      changed_.notify_all();
+      worker_.wake();
     }
     list_if_wanted(lock);
     if (checks % describe_every_checks == 0)
       for (auto& [disk, r] : replicas_) r.is_described = false;
     const auto next =
         std::chrono::steady_clock::now() + std::chrono::milliseconds{settings_.check_every_ms};
-    const auto is_due = [&] {
-      return stopping_ || is_check_due_ || std::chrono::steady_clock::now() >= next;
-    };
+    const auto is_due = [&] { return is_check_due_ || worker::clock::now() >= next; };
     do {
       describe_replicas(lock);
-      changed_.wait_until(lock, next, [&] { return is_due() || has_new_descriptions_; });
-    } while (!is_due());
+    } while (worker_.wait(lock, next - worker::clock::now(), [&] {
+      return is_due() || has_new_descriptions_;
+    }) && !is_due());
   }
 }
 
@@ -464,7 +453,7 @@ void pool_manager::move(std::unique_lock<std::mutex>& lock, const wanted_replica
     if (r == nullptr) return false;
     r->percent = percent / move_step_percent * move_step_percent;
     r->problem.clear();
-    return !is_cancelled_ && !stopping_;
+    return !is_cancelled_ && !worker_.is_stopping();
   };
   moving_ = what.disk;
   is_cancelled_ = false;
@@ -499,16 +488,17 @@ void pool_manager::empty_trash() {
   auto pools = linked_pools(settings_.data_dir);
   for (const auto& pool : pools)
     for (const auto& name : names_in(pool_root(settings_.data_dir, pool) + "/trash"))
-      remove_tree(pool_root(settings_.data_dir, pool) + "/trash/" + name, stopping_, quiet);
+      remove_tree(pool_root(settings_.data_dir, pool) + "/trash/" + name, worker_.stop_flag(),
+                  quiet);
   pools.emplace_back();
   const moving_lock others{settings_.data_dir};
   for (const auto& pool : pools)
-    remove_tree(pool_root(settings_.data_dir, pool) + "/moving", stopping_, quiet);
+    remove_tree(pool_root(settings_.data_dir, pool) + "/moving", worker_.stop_flag(), quiet);
 }
 
 void pool_manager::run_mover() {
   std::unique_lock lock{mutex_};
-  while (!stopping_) {
+  while (!worker_.is_stopping()) {
     lock.unlock();
     empty_trash();
     lock.lock();
@@ -516,11 +506,11 @@ void pool_manager::run_mover() {
       move(lock, wanted_replica{next->wanted});
     } else if (std::ranges::any_of(replicas_,
                                    [](auto& r) { return r.second.locked_since_ms != 0; })) {
-      changed_.wait_for(lock, std::chrono::milliseconds{lock_retry_ms});
+      worker_.wait(lock, std::chrono::milliseconds{lock_retry_ms});
       for (auto& [disk, r] : replicas_)
         if (!r.is_awaited && !r.wanted.may_move) r.locked_since_ms = 0;
-    } else if (!stopping_) {
-      changed_.wait(lock);  // on a node with pools, the checker wakes this thread regularly
+    } else {
+      worker_.wait(lock);  // on a node with pools, the checker wakes this thread regularly
     }
   }
 }

@@ -7,8 +7,6 @@
 // functions are thread-safe, and only place_replica() and record_of() wait.
 #pragma once
 
-#include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -16,13 +14,13 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <thread>
 #include <tl/expected.hpp>
 #include <vector>
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/schema/pools.pb.h"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/disks/files/disk_view.hpp"
 #include "runtime/disks/pools/found_disks.hpp"
 
@@ -64,11 +62,8 @@ class pool_manager {
   };
 
   explicit pool_manager(settings s) : settings_(std::move(s)) {}
-  ~pool_manager() { stop(); }
-  pool_manager(const pool_manager&) = delete;
-  pool_manager& operator=(const pool_manager&) = delete;
   /// Cancels the current move, and joins the threads.
-  void stop();
+  void stop() { worker_.stop(); }
 
   /// Passes pb::Node.pools and pb::Node.survey.
   void set_pools(cluster_id cluster, std::vector<pb::Pool> pools,
@@ -136,7 +131,6 @@ class pool_manager {
 
   const settings settings_;
   mutable std::mutex mutex_;  // protects the members below
-  std::condition_variable changed_;
   cluster_id cluster_;
   std::vector<pb::Pool> recorded_;
   std::vector<pb::Pool> measured_;
@@ -150,9 +144,7 @@ class pool_manager {
   std::map<std::string, std::vector<std::string>> owned_;  // the disks, by owner
   std::string moving_;                                     // the disk; empty if there is none
   bool is_cancelled_ = false;                              // applies to `moving_`
-  std::atomic<bool> stopping_{false};                      // written under mutex_
-  std::thread checker_;
-  std::thread mover_;
+  worker worker_{"blixard-pools", {.threads = 2}};         // the checker and the mover
 };
 
 }  // namespace blixard::disks

@@ -1,7 +1,6 @@
 #include "runtime/guard/process/fence.hpp"
 
 #include <poll.h>
-#include <pthread.h>
 #include <unistd.h>
 
 #include <csignal>
@@ -22,32 +21,31 @@ fence::fence(pid_t vm, const vm_cgroup& group, std::shared_ptr<const lease_page>
       group_(group),
       timer_(std::move(timer)),
       lease_(std::move(lease)),
-      freezer_(::getpid(), group.path()) {
+      freezer_(::getpid(), group.path()) {}
+
+worker::outcome fence::start() {
   // The thread's first check allocates its heap, which must exist when the guard locks its memory.
   std::promise<void> has_begun;
   const auto begun = has_begun.get_future();
-  thread_ = std::thread{[this, has_begun = std::move(has_begun)]() mutable {
-    ::pthread_setname_np(::pthread_self(), "blixard-fence");
+  auto started = thread_.start([this, has_begun = std::move(has_begun)]() mutable {
     (void)check();
     has_begun.set_value();
     for (pollfd due{timer_.fd(), POLLIN, 0}; check();) ::poll(&due, 1, -1);
-  }};
-  begun.wait();
+  });
+  if (started) begun.wait();
+  return started;
 }
 
 fence::~fence() {
-  {
-    const std::scoped_lock lock{mutex_};
-    is_stopping_ = true;
-    timer_.wake_at(0);
-  }
-  thread_.join();
+  const std::scoped_lock lock{mutex_};
+  thread_.request_stop();
+  timer_.wake_at(0);
 }
 
 /// Freezes the VM, or sets the timer to the deadline. Returns false if the thread must end.
 bool fence::check() {
   const std::scoped_lock lock{mutex_};
-  if (is_stopping_ || !lease_) return false;
+  if (thread_.is_stopping() || !lease_) return false;
   const auto deadline_ns = lease_->current().deadline_ns;
   if (boottime_ns() >= deadline_ns) freeze_locked();
   timer_.wake_at(is_frozen_ ? UINT64_MAX : deadline_ns);

@@ -13,8 +13,8 @@
 #include <functional>
 #include <memory>
 #include <mutex>
-#include <thread>
 
+#include "runtime/base/os/worker.hpp"
 #include "runtime/guard/process/child.hpp"
 #include "runtime/guard/process/freezer.hpp"
 #include "runtime/guard/process/lease_watch.hpp"
@@ -31,8 +31,9 @@ class fence {
   fence(pid_t vm, const vm_cgroup& group, std::shared_ptr<const lease_page> lease,
         lease_timer timer);
   ~fence();
-  fence(const fence&) = delete;
-  fence& operator=(const fence&) = delete;
+
+  /// Starts the thread. If that fails, the VM must not run.
+  [[nodiscard]] worker::outcome start();
 
   /// Freezes the VM and its relay, unless they are frozen. Returns false if the VM could not be
   /// frozen, and was killed instead.
@@ -59,8 +60,7 @@ class fence {
   freezer freezer_;
   bool is_frozen_ = false;
   bool was_killed_ = false;
-  bool is_stopping_ = false;
-  std::thread thread_;
+  worker thread_{"blixard-fence"};
 };
 
 }  // namespace blixard::vm

@@ -11,6 +11,8 @@ namespace blixard::vm {
 
 void guard::start_fence(lease_timer timer) {
   fence_.emplace(static_cast<pid_t>(state_.pid), cgroup_, lease_.page(), std::move(timer));
+  if (const auto started = fence_->start(); !started)
+    kill_vm(ended_by::start, started.error().message);
   if (disks_) fence_->set_relay(disks_->freeze_switch());
   if (const auto locked = lock_used_memory(); !locked) report_error(locked.error().message);
 }

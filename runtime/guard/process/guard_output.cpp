@@ -12,8 +12,14 @@ namespace blixard::vm {
 guard_output::guard_output(console_writer console, console_writer errors)
     : logs_{std::move(console), std::move(errors)} {}
 
+void guard_output::end_thread() {
+  thread_.stop();
+  has_thread_ = false;
+  write();
+}
+
 void guard_output::start_thread() {
-  thread_.emplace("blixard-output", [this] { write(); });
+  has_thread_ = thread_.post([this] { write(); }).has_value();
 }
 
 void guard_output::add(piece one) {
@@ -41,9 +47,9 @@ void guard_output::save_state(std::string text, bool durable) {
 /// Waits longer before output is dropped, because the drive may only be busy. Both waits are
 /// shorter than the time between pausing a guest and freezing it.
 void guard_output::submit(bool is_full) {
-  if (!thread_) return write();
-  thread_->request();
-  thread_->wait(std::chrono::milliseconds{is_full ? 400 : 100});
+  if (!has_thread_) return write();
+  (void)thread_.post([this] { write(); });
+  thread_.drain(std::chrono::milliseconds{is_full ? 400 : 100});
 }
 
 void guard_output::write() {

@@ -9,12 +9,11 @@
 #include <array>
 #include <cstdint>
 #include <mutex>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "runtime/base/os/background_writer.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/guard/shared/console.hpp"
 
 namespace blixard::vm {
@@ -25,10 +24,11 @@ class guard_output {
   static constexpr std::size_t queued_max_bytes = limits::MiB;
 
   guard_output(console_writer console, console_writer errors);
+  ~guard_output() { end_thread(); }
 
   /// Without the thread, the caller writes the files itself. Ending it waits for the drive.
   void start_thread();
-  void end_thread() { thread_.reset(); }
+  void end_thread();
 
   void append(stream to, std::string_view bytes) { add({to, std::string{bytes}}); }
   /// Adds a message of the guard to the console.
@@ -56,7 +56,8 @@ class guard_output {
   std::array<console_writer, 2> logs_;  // by stream
   std::mutex mutex_;                    // protects queued_
   batch queued_;
-  std::optional<background_writer> thread_;
+  bool has_thread_ = false;
+  worker thread_{"blixard-output", {.queued = 1}};  // one write serves all requests before it
 };
 
 }  // namespace blixard::vm

@@ -100,13 +100,20 @@ bool memory_saver::can_kill_safely() const noexcept {
   return saver_state_.status == step::loading && stage_ != stage::committing;
 }
 
+template <class File>
+void memory_saver::close_later(File file) {
+  if (closing_.valid()) closing_.wait();
+  closing_ = worker_.ask([file = std::move(file)] mutable {
+    file.reset();
+    return outcome{};
+  });
+}
+
 void memory_saver::fail(const std::string& why) {
   const bool has_sent = std::exchange(stage_, stage::idle) >= stage::streaming;
   socket_.reset();
   if (!is_saving()) return set_status(step::not_loaded, why);
-  if (writer_)
-    closing_ = std::async(std::launch::async,
-                          [to_close = std::move(writer_)]() mutable { to_close.reset(); });
+  if (writer_) close_later(std::move(writer_));
   if (has_sent) stream_.resume_guest();  // if the stream failed, the guest has already resumed
   cancelled_ ? set_status(step::none) : set_status(step::not_saved, why);
 }
@@ -162,8 +169,7 @@ void memory_saver::begin_stream() {
 void memory_saver::begin_saving(unique_fd qemu_end) {
   if (closing_.valid()) closing_.wait();  // the previous attempt used the same file name
   writer_ = std::make_unique<memory_writer>(name_of::memory);
-  job_ =
-      std::async(std::launch::async, [this] { return writer_->read_from(socket_.get(), bytes_); });
+  job_ = worker_.ask([this] { return writer_->read_from(socket_.get(), bytes_); });
   stream_.send(std::move(qemu_end), {.answers = false, .pauses_first = true}, now_ms_);
 }
 
@@ -174,7 +180,7 @@ void memory_saver::begin_loading(unique_fd qemu_end) {
   if (const auto fits = check_compatible(file->header, header_); !fits)
     return fail(fits.error().message);
   file_ = std::move(*file);
-  job_ = std::async(std::launch::async, [this] { return file_->send_to(socket_.get(), bytes_); });
+  job_ = worker_.ask([this] { return file_->send_to(socket_.get(), bytes_); });
   stream_.receive(std::move(qemu_end), false);
 }
 
@@ -221,8 +227,7 @@ void memory_saver::commit() {
       return tl::unexpected(system_error("cannot remove its memory file"));
     return sync_path(".");
   };
-  job_ = is_saving() ? std::async(std::launch::async, finish_file)
-                     : std::async(std::launch::async, remove_file);
+  job_ = is_saving() ? worker_.ask(finish_file) : worker_.ask(remove_file);
 }
 
 void memory_saver::on_committed(const outcome& done) {
@@ -231,8 +236,7 @@ void memory_saver::on_committed(const outcome& done) {
   if (is_saving()) return set_status(step::saved);
   set_status(warm_state_path_.empty() ? step::resumed : step::warm);
   stream_.resume_guest();
-  closing_ = std::async(std::launch::async,
-                        [to_close = std::move(file_->fd)]() mutable { to_close.reset(); });
+  close_later(std::move(file_->fd));
 }
 
 bool memory_saver::tick(std::uint64_t now_ms, bool disks_ready) {

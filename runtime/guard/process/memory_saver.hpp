@@ -19,6 +19,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime/base/os/worker.hpp"
 #include "runtime/guard/process/memory_stream.hpp"
 #include "runtime/guard/shared/memory_file.hpp"
 
@@ -66,6 +67,8 @@ class memory_saver {
   using outcome = tl::expected<void, error>;
   enum class stage : std::uint8_t { idle, waiting, describing, streaming, committing };
 
+  template <class File>
+  void close_later(File file);
   void query_machine();
   void begin_stream();
   void begin_saving(unique_fd qemu_end);
@@ -97,8 +100,9 @@ class memory_saver {
   std::optional<memory_file> file_;
   std::atomic<std::uint64_t> bytes_{0};  // written by the job, read by the guard; relaxed
   std::future<outcome> job_;
-  outcome stream_result_;      // the result of the streaming job
-  std::future<void> closing_;  // closes a deleted file, which is slow if it is large
+  outcome stream_result_;         // the result of the streaming job
+  std::future<outcome> closing_;  // closes a deleted file, which is slow if it is large
+  worker worker_{"blixard-saver", {.threads = 2}};  // for job_ and closing_
 };
 
 }  // namespace blixard::vm

@@ -14,10 +14,10 @@
 #include <mutex>
 #include <utility>
 
-#include "runtime/base/os/background_writer.hpp"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/page_file.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/guard/shared/files.hpp"
 
@@ -158,6 +158,15 @@ class lease_page::writer {
       : fd_(std::move(fd)), file_(file), disk_(load(file.disk)), lease_(lease) {
     copy_to_file();  // the lease may be from a spare page that the previous writer has left
   }
+  ~writer() {
+    thread_.stop();
+    copy_to_file();
+  }
+
+  /// Fails if a copy is queued already, or at the first call if no thread starts.
+  worker::outcome copy_soon() {
+    return thread_.post([this] { copy_to_file(); });
+  }
 
   [[nodiscard]] lease_value lease() {
     const std::scoped_lock lock{mutex_};
@@ -171,9 +180,9 @@ class lease_page::writer {
     if (spare && ::posix_fallocate(spare.get(), 0, page_file_bytes) == 0 &&
         write_to_page(spare.get(), 0, magic))
       write_lease(spare.get(), contents_of(spare), v, boot_);
-    thread_.request();
+    (void)copy_soon();
   }
-  void wait_for_file() { thread_.wait(std::chrono::hours{24}); }
+  void wait_for_file() { thread_.drain(worker::forever); }
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
 
  private:
@@ -194,7 +203,7 @@ class lease_page::writer {
   std::mutex mutex_;  // protects the next two and the spare page; never held while using the file
   lease_value lease_;
   bool is_changed_ = true;
-  background_writer thread_{"blixard-lease", [this] { copy_to_file(); }};
+  worker thread_{"blixard-lease", {.queued = 1}};
 };
 
 std::uint64_t boottime_ns() noexcept { return blixard::boottime_ns(); }
@@ -203,9 +212,10 @@ tl::expected<lease_page, error> lease_page::open(const std::string& path) {
   auto fd = open_page_file(path, 0600);
   if (!fd) return tl::unexpected(fd.error());
   auto out = claim_page(*fd, path).and_then([&] { return open_readonly(path); });
-  if (out)
-    out->writer_ = std::make_unique<writer>(*std::move(fd), *static_cast<const page*>(out->memory_),
-                                            out->current());
+  if (!out) return out;
+  out->writer_ = std::make_unique<writer>(*std::move(fd), *static_cast<const page*>(out->memory_),
+                                          out->current());
+  if (auto started = out->writer_->copy_soon(); !started) return tl::unexpected(started.error());
   return out;
 }
 

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include <cstring>
-#include <thread>
 
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/base/text/hex.hpp"
 
 namespace blixard::vm {
@@ -55,17 +55,26 @@ bool remove_idle_tap(const std::string& name) {
 }
 
 tl::expected<unique_fd, error> open_tap(const std::string& name, const std::string& space) {
-  if (space.empty()) return open_tap(name);
   tl::expected<unique_fd, error> out;
-  // A thread cannot return from that namespace, so use a temporary thread.
-  std::thread{[&] {
+  return run_in_namespace(space, [&] { out = open_tap(name); }).and_then([&] {
+    return std::move(out);
+  });
+}
+
+tl::expected<void, error> run_in_namespace(const std::string& space,
+                                           const std::function<void()>& work) {
+  if (space.empty()) {
+    work();
+    return {};
+  }
+  const auto enter = [&]() -> tl::expected<void, error> {
     const unique_fd there{::open(space.c_str(), O_RDONLY | O_CLOEXEC)};
-    if (there && ::setns(there.get(), CLONE_NEWNET) == 0)
-      out = open_tap(name);
-    else
-      out = tl::unexpected(system_error("cannot enter the VM network namespace " + space));
-  }}.join();
-  return out;
+    if (!there || ::setns(there.get(), CLONE_NEWNET) != 0)
+      return tl::unexpected(system_error("cannot enter the VM network namespace " + space));
+    work();
+    return {};
+  };
+  return worker{"blixard-netns"}.ask(enter).get();
 }
 
 }  // namespace blixard::vm

@@ -3,6 +3,7 @@
 // for it and needs no privileges. The node configures its addresses and routes (runtime/network).
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -34,5 +35,10 @@ inline constexpr int taps_max = 8;
 
 /// Removes a tap. Returns false, and leaves the tap in place, if a process has it open.
 [[nodiscard]] bool remove_idle_tap(const std::string& name);
+
+/// Runs `work` in the network namespace with this path, or in the caller's if it is empty. A thread
+/// cannot return from there, so this uses a temporary one. After an error, `work` has not run.
+[[nodiscard]] tl::expected<void, error> run_in_namespace(const std::string& space,
+                                                         const std::function<void()>& work);
 
 }  // namespace blixard::vm

@@ -13,6 +13,7 @@
 
 #include "messages/check.hpp"
 #include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/thread_watch.hpp"
 #include "runtime/net/routing/counter.hpp"
 
 namespace blixard::net {
@@ -224,6 +225,7 @@ int loop::impl::sleep() {
 }
 
 int loop::impl::poll_events(int timeout_ms) {
+  const thread_watch::idle waiting;
   const int count = ::epoll_wait(epoll_fd, events.data(), events_per_turn, timeout_ms);
   return std::max(count, 0);  // treat EINTR as no events
 }

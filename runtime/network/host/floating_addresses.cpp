@@ -1,7 +1,6 @@
 #include "runtime/network/host/floating_addresses.hpp"
 
 #include <net/if.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 // Include the kernel headers after those of the C library, so that they do not redefine its types.
 #include <linux/if_addr.h>
@@ -74,22 +73,11 @@ bool remove_address(const ip_address& address) {
 floating_addresses::floating_addresses(node_id self, std::function<vm::lease_value()> lease,
                                        logger log)
     : self_(self), lease_(std::move(lease)), log_(std::move(log)) {
-  thread_ = std::thread{[this] { run(); }};
-}
-
-floating_addresses::~floating_addresses() { stop(); }
-
-void floating_addresses::stop() {
-  {
-    const std::scoped_lock lock{mutex_};
-    stopping_ = true;
-  }
-  changed_.notify_one();
-  if (thread_.joinable()) thread_.join();
+  worker_.start_or_retry([this] { run(); });
 }
 
 void floating_addresses::give_up() {
-  stop();
+  worker_.stop();
   std::unique_lock lock{mutex_};
   const auto view = latest_;
   lock.unlock();
@@ -104,16 +92,14 @@ void floating_addresses::update(state::host_view now) {
   const std::scoped_lock lock{mutex_};
   if (now.of<state::service_table>().empty() && latest_.of<state::service_table>().empty()) return;
   now.vms = {};
-  is_changed_ = is_changed_ || now.tables != latest_.tables;
+  if (now.tables != latest_.tables) worker_.wake();
   std::swap(latest_, now);
-  if (is_changed_) changed_.notify_one();
 }
 
 void floating_addresses::set_covered(std::set<std::string> addresses) {
   const std::scoped_lock lock{mutex_};
-  is_changed_ = is_changed_ || addresses != covered_;
+  if (addresses != covered_) worker_.wake();
   covered_ = std::move(addresses);
-  if (is_changed_) changed_.notify_one();
 }
 
 std::vector<pb::AddressRelease> floating_addresses::take_releases() {
@@ -128,16 +114,11 @@ std::vector<pb::AddressRelease> floating_addresses::take_releases() {
 }
 
 void floating_addresses::run() {
-  ::prctl(PR_SET_NAME, "blixard-address");
-  for (bool is_last = false; !is_last;) {
+  for (bool is_last = false, has_services = false; !is_last;) {
+    // The last round applies the longer lease of a node that stops.
+    is_last = !worker_.wait(has_services ? renewal_check_interval : worker::forever);
     std::unique_lock lock{mutex_};
-    const auto is_due = [this] { return is_changed_ || stopping_; };
-    if (latest_.of<state::service_table>().empty())
-      changed_.wait(lock, is_due);
-    else
-      changed_.wait_for(lock, renewal_check_interval, is_due);
-    is_changed_ = false;
-    is_last = stopping_;  // the last round applies the longer lease of a node that stops
+    has_services = !latest_.of<state::service_table>().empty();
     const auto view = latest_;
     const auto covered = covered_;
     lock.unlock();

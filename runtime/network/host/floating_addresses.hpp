@@ -11,18 +11,17 @@
 #pragma once
 
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <mutex>
 #include <set>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "messages/ids.hpp"
 #include "runtime/base/os/log.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/base/text/ip_address.hpp"
 #include "runtime/guard/shared/lease.hpp"
 #include "runtime/state/tables/host_view.hpp"
@@ -37,14 +36,11 @@ namespace blixard::network {
 }
 
 /// All functions are thread-safe. The thread that constructs the object must be in the host's
-/// network namespace.
+/// network namespace. The destructor leaves the addresses in place until the lease ends, so that
+/// they survive a restart.
 class floating_addresses {
  public:
   floating_addresses(node_id self, std::function<vm::lease_value()> lease, logger log);
-  /// Leaves the addresses in place until the lease ends, so that they survive a restart.
-  ~floating_addresses();
-  floating_addresses(const floating_addresses&) = delete;
-  floating_addresses& operator=(const floating_addresses&) = delete;
 
   /// Passes in the latest replicated state. Does not block.
   void update(state::host_view now);
@@ -73,7 +69,6 @@ class floating_addresses {
   void reconcile(const state::host_view& view, const std::set<std::string>& covered);
   void hold(const ip_address& address, const std::string& link, std::uint64_t incarnation);
   void note_release(const pb::Service& service);
-  void stop();
 
   const node_id self_;
   const std::function<vm::lease_value()> lease_;
@@ -81,13 +76,10 @@ class floating_addresses {
   std::map<ip_address, held_address> held_;  // used only by the thread while it runs
 
   std::mutex mutex_;  // protects the members below
-  std::condition_variable changed_;
   state::host_view latest_;
   std::set<std::string> covered_;
   std::map<std::string, release> releases_;  // by address
-  bool is_changed_ = false;
-  bool stopping_ = false;
-  std::thread thread_;
+  worker worker_{"blixard-address"};
 };
 
 }  // namespace blixard::network

@@ -2,7 +2,6 @@
 
 #include <poll.h>
 #include <sys/eventfd.h>
-#include <sys/prctl.h>
 
 #include <algorithm>
 #include <array>
@@ -69,9 +68,8 @@ host_network::host_network(reconciler by, host here, logger log,
       log_(std::move(log)),
       namespace_(std::move(space)),
       poll_interval_(poll_interval),
-      responder_(namespace_.get()),
-      wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-  thread_ = std::thread{[this] { run(); }};
+      responder_(namespace_.get()) {
+  worker_.start_or_retry([this] { run(); });
   if (namespace_)
     uplink_watch_.emplace(namespace_->host_uplink(),
                           [this](const std::string& problem) { on_uplink_changed(problem); });
@@ -80,13 +78,9 @@ host_network::host_network(reconciler by, host here, logger log,
 host_network::~host_network() { stop(); }
 
 void host_network::stop() {
-  {
-    const std::scoped_lock hold{mutex_};
-    stopping_ = true;
-  }
-  (void)::eventfd_write(wake_.get(), 1);
+  worker_.request_stop();
   uplink_watch_.reset();
-  if (thread_.joinable()) thread_.join();
+  worker_.stop();
 }
 
 void host_network::on_uplink_changed(const std::string& problem) {
@@ -96,7 +90,7 @@ void host_network::on_uplink_changed(const std::string& problem) {
     uplink_problem_ = problem;
     uplink_restarted_ = problem.empty();
   }
-  (void)::eventfd_write(wake_.get(), 1);
+  worker_.wake();
 }
 
 void host_network::update(state::host_view now, bool is_current) {
@@ -106,7 +100,7 @@ void host_network::update(state::host_view now, bool is_current) {
     if ((!latest_.nodes && !is_current) || now == latest_) return;
     std::swap(latest_, now);
   }
-  (void)::eventfd_write(wake_.get(), 1);
+  worker_.wake();
 }
 
 std::vector<std::string> host_network::problems() {
@@ -132,14 +126,9 @@ void host_network::cover(std::shared_ptr<floating_addresses> addresses) {
 
 std::string host_network::probe_port(ipv4 address, std::uint16_t port) const {
   auto answer = port_answer::silent;
-  const auto run_probe = [&] { answer = network::probe_port(address, port); };
-  if (namespace_)
-    std::thread{[&] {
-      namespace_->attach_thread();
-      run_probe();
-    }}.join();
-  else
-    run_probe();
+  const auto probed = vm::run_in_namespace(namespace_ ? namespace_->path() : "",
+                                           [&] { answer = network::probe_port(address, port); });
+  if (!probed) return "the port was not tested: " + probed.error().message;
   return "node " + std::to_string(here_.self.value()) + " tested port " + std::to_string(port) +
          " of " + to_text(address) + ": " + std::string{meaning_of(answer)};
 }
@@ -153,7 +142,6 @@ void host_network::leave() {
 }
 
 void host_network::run() {
-  ::prctl(PR_SET_NAME, "blixard-net");
   if (namespace_) namespace_->attach_thread();
   events_ = std::make_unique<kernel_events>();
   next_poll_ = steady::now() + poll_interval_;
@@ -165,25 +153,26 @@ bool host_network::wait(wakeup& out) {
   const auto begin = steady::now();
   const bool watch_tables = begin >= next_table_check_;
   const bool watch_routing = begin >= next_routing_check_;
-  std::array<pollfd, 3> fds{{{wake_.get(), POLLIN, 0},
+  std::array<pollfd, 3> fds{{{worker_.wake_fd(), POLLIN, 0},
                              {watch_tables ? events_->tables() : -1, POLLIN, 0},
                              {watch_routing ? events_->routing() : -1, POLLIN, 0}}};
   auto until = next_poll_;
   if (!watch_tables) until = std::min(until, next_table_check_);
   if (!watch_routing) until = std::min(until, next_routing_check_);
   const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(until - begin).count();
-  if (::poll(fds.data(), fds.size(), static_cast<int>(std::max<long>(wait_ms, 0))) > 0 &&
+  if (const thread_watch::idle waiting;
+      ::poll(fds.data(), fds.size(), static_cast<int>(std::max<long>(wait_ms, 0))) > 0 &&
       !is_urgent())
     ::poll(nullptr, 0, static_cast<int>(batch_delay.count()));
   eventfd_t times = 0;
-  (void)::eventfd_read(wake_.get(), &times);
+  (void)::eventfd_read(worker_.wake_fd(), &times);
   out.is_poll_due = steady::now() >= next_poll_;
   if (watch_tables) events_->read_table_events(out.changes);
   if (watch_routing) events_->read_routing_events(out.changes, plan_.routes);
   const std::scoped_lock hold{mutex_};
   out.view = latest_;
   out.uplink_restarted = std::exchange(uplink_restarted_, false);
-  return !stopping_;
+  return !worker_.is_stopping();
 }
 
 bool host_network::is_urgent() {

@@ -11,10 +11,10 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "runtime/base/os/log.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/network/host/floating_addresses.hpp"
 #include "runtime/network/host/interference.hpp"
 #include "runtime/network/host/kernel_state.hpp"
@@ -118,7 +118,6 @@ class host_network {
   std::vector<std::string> conflicts_, firewall_problems_, interference_problems_,
       connection_limit_problems_;
 
-  const unique_fd wake_;
   std::mutex mutex_;         // protects the members below
   state::host_view latest_;  // the latest replicated state
   std::vector<std::string> problems_, setup_failures_;
@@ -126,8 +125,7 @@ class host_network {
   std::shared_ptr<floating_addresses> floating_;
   std::string uplink_problem_;
   bool uplink_restarted_ = false;
-  bool stopping_ = false;
-  std::thread thread_;
+  worker worker_{"blixard-net"};
   std::optional<uplink_watch> uplink_watch_;
 };
 

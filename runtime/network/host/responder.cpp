@@ -4,7 +4,6 @@
 #include <net/if.h>
 #include <poll.h>
 #include <sys/eventfd.h>
-#include <sys/prctl.h>
 
 #include <algorithm>
 #include <array>
@@ -89,10 +88,10 @@ std::string describe_socket_error(int failed, const char* what, const char* prot
 }  // namespace
 
 /// State that only the responder's thread accesses.
-class responder::worker {
+class responder::server {
  public:
-  /// `server` is the upstream DNS server; empty means the host's servers.
-  explicit worker(std::string server) : upstream_server_(std::move(server)) {}
+  /// `upstream` is the DNS server to ask; empty means the host's servers.
+  explicit server(std::string upstream) : upstream_server_(std::move(upstream)) {}
   void serve(std::shared_ptr<const directory> all);
   void turn(int wake);
   /// Tries again to open the sockets that could not be opened.
@@ -137,7 +136,7 @@ class responder::worker {
   const std::string upstream_server_;
 };
 
-void responder::worker::serve(std::shared_ptr<const directory> all) {
+void responder::server::serve(std::shared_ptr<const directory> all) {
   directory_ = std::move(all);
   const auto fresh = index_links();
   open_sockets();
@@ -145,7 +144,7 @@ void responder::worker::serve(std::shared_ptr<const directory> all) {
 }
 
 /// Rebuilds the guest maps. Returns the new interfaces that have IPv6.
-std::vector<unsigned> responder::worker::index_links() {
+std::vector<unsigned> responder::server::index_links() {
   const auto before = std::exchange(guests_, {});
   by_address_.clear();
   const auto numbers = link_indexes();
@@ -166,7 +165,7 @@ std::vector<unsigned> responder::worker::index_links() {
   return fresh;
 }
 
-void responder::worker::open_sockets() {
+void responder::server::open_sockets() {
   problem_.clear();
   const auto ensure_open = [this](bool is_open, auto open, const char* what, const char* protocol,
                                   std::uint16_t port) {
@@ -207,19 +206,19 @@ void responder::worker::open_sockets() {
   if (!router_) (void)router_.open_for_routers();
 }
 
-void responder::worker::retry_sockets() {
+void responder::server::retry_sockets() {
   if (steady::now() < next_retry_ || problem_.empty()) return;
   next_retry_ = steady::now() + retry_interval;
   open_sockets();
 }
 
 /// Returns null if the interface does not belong to a VM.
-const responder::worker::guest* responder::worker::guest_at(unsigned link) const {
+const responder::server::guest* responder::server::guest_at(unsigned link) const {
   const auto found = guests_.find(link);
   return found == guests_.end() ? nullptr : &found->second;
 }
 
-void responder::worker::turn(int wake) {
+void responder::server::turn(int wake) {
   std::vector<pollfd> fds{{wake, POLLIN, 0},
                           {dhcp_.fd(), POLLIN, 0},
                           {dhcp6_.fd(), POLLIN, 0},
@@ -237,7 +236,10 @@ void responder::worker::turn(int wake) {
   advertise_router_to_all();
   const bool is_busy = forwarder_.size() + streams_.size() != 0 || !accepts_streams;
   const int wait_ms = is_busy ? 200 : problem_.empty() ? 60'000 : 5'000;
-  (void)::poll(fds.data(), fds.size(), wait_ms);
+  {
+    const thread_watch::idle waiting;
+    (void)::poll(fds.data(), fds.size(), wait_ms);
+  }
   const std::span all{fds};
   // Handle the descriptors that are matched by position first, because the handlers below add new
   // ones.
@@ -262,7 +264,7 @@ void responder::worker::turn(int wake) {
 
 /// Calls answer(packet, guest) for each packet from a VM interface, and ignores all other packets.
 template <class Answer>
-void responder::worker::each_packet(const link_socket& from, Answer answer) {
+void responder::server::each_packet(const link_socket& from, Answer answer) {
   for (int i = 0; i < packets_per_turn; ++i) {
     const auto packet = from.next(buffer_);
     if (!packet) return;
@@ -270,7 +272,7 @@ void responder::worker::each_packet(const link_socket& from, Answer answer) {
   }
 }
 
-void responder::worker::on_dhcp(const link_socket& from) {
+void responder::server::on_dhcp(const link_socket& from) {
   each_packet(from, [&from](const link_socket::packet& p, const guest& g) {
     const auto& offered = g.at->offered;
     const auto answer = dhcp_answer(p.bytes, offered);
@@ -283,7 +285,7 @@ void responder::worker::on_dhcp(const link_socket& from) {
   });
 }
 
-void responder::worker::on_dhcp6() {
+void responder::server::on_dhcp6() {
   each_packet(dhcp6_, [this](const link_socket::packet& p, const guest& g) {
     if (!g.at->address6) return;
     if (const auto answer = dhcp6_answer(p.bytes, *g.at->address6); !answer.empty())
@@ -291,13 +293,13 @@ void responder::worker::on_dhcp6() {
   });
 }
 
-void responder::worker::on_router() {
+void responder::server::on_router() {
   each_packet(router_, [this](const link_socket::packet& p, const guest& g) {
     advertise_router(p.link, *g.at);
   });
 }
 
-void responder::worker::advertise_router(unsigned link, const slot& s) const {
+void responder::server::advertise_router(unsigned link, const slot& s) const {
   if (!router_ || !s.address6) return;
   sockaddr_in6 all_nodes{};
   all_nodes.sin6_family = AF_INET6;
@@ -305,7 +307,7 @@ void responder::worker::advertise_router(unsigned link, const slot& s) const {
   router_.send(link, all_nodes, router_advertisement(gateway_mac, s.offered.mtu, s.only6));
 }
 
-void responder::worker::advertise_router_to_all() {
+void responder::server::advertise_router_to_all() {
   if (steady::now() < next_router_advert_) return;
   next_router_advert_ = steady::now() + router_advert_interval;
   for (const auto& [link, g] : guests_) advertise_router(link, *g.at);
@@ -313,7 +315,7 @@ void responder::worker::advertise_router_to_all() {
 
 // ---------------------------------------------------------------- DNS
 
-void responder::worker::on_dns(const link_socket& from) {
+void responder::server::on_dns(const link_socket& from) {
   each_packet(from, [&](const link_socket::packet& p, const guest& g) {
     const auto to = reinterpret_cast<const sockaddr_in&>(p.from);
     const auto q = parse_question(p.bytes);
@@ -329,7 +331,7 @@ void responder::worker::on_dns(const link_socket& from) {
 }
 
 /// Accepts TCP connections for DNS, and closes those that do not come from a VM on this host.
-void responder::worker::on_streams(const gateway_sockets& c) {
+void responder::server::on_streams(const gateway_sockets& c) {
   for (int i = 0; i < packets_per_turn; ++i) {
     sockaddr_in from{};
     socklen_t size = sizeof from;
@@ -343,7 +345,7 @@ void responder::worker::on_streams(const gateway_sockets& c) {
   }
 }
 
-void responder::worker::on_query(const guest& g, std::string_view question, bool by_tcp,
+void responder::server::on_query(const guest& g, std::string_view question, bool by_tcp,
                                  dns_forwarder::answer_handler answer) {
   const auto q = parse_question(question);
   if (!q) return;
@@ -355,7 +357,7 @@ void responder::worker::on_query(const guest& g, std::string_view question, bool
                     found->addresses, found->addresses6));
 }
 
-name_servers responder::worker::servers_for(const slot& s) const {
+name_servers responder::server::servers_for(const slot& s) const {
   name_servers out;
   if (s.dns.empty() && upstream_server_.empty())
     return read_resolv_conf(read_file("/etc/resolv.conf").value_or(""));
@@ -365,26 +367,14 @@ name_servers responder::worker::servers_for(const slot& s) const {
 
 // ---------------------------------------------------------------- thread
 
-responder::responder(const private_namespace* space)
-    : namespace_(space), wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-  thread_ = std::thread{[this] { run(); }};
-}
-
-responder::~responder() {
-  {
-    const std::scoped_lock hold{mutex_};
-    stopping_ = true;
-  }
-  (void)::eventfd_write(wake_.get(), 1);
-  thread_.join();
+responder::responder(const private_namespace* space) : namespace_(space) {
+  worker_.start_or_retry([this] { run(); });
 }
 
 void responder::serve(std::shared_ptr<const directory> all) {
-  {
-    const std::scoped_lock hold{mutex_};
-    next_directory_ = std::move(all);
-  }
-  (void)::eventfd_write(wake_.get(), 1);
+  const std::scoped_lock hold{mutex_};
+  next_directory_ = std::move(all);
+  worker_.wake();
 }
 
 std::string responder::problem() {
@@ -393,13 +383,12 @@ std::string responder::problem() {
 }
 
 void responder::run() {
-  ::prctl(PR_SET_NAME, "blixard-names");
   if (namespace_ != nullptr) namespace_->attach_thread();
-  worker d{namespace_ == nullptr ? std::string{} : uplink::name_server};
-  for (;;) {
-    d.turn(wake_.get());
+  server d{namespace_ == nullptr ? std::string{} : uplink::name_server};
+  while (!worker_.is_stopping()) {
+    d.turn(worker_.wake_fd());
     eventfd_t times = 0;
-    const bool was_woken = ::eventfd_read(wake_.get(), &times) == 0;
+    const bool was_woken = ::eventfd_read(worker_.wake_fd(), &times) == 0;
     if (!was_woken) d.retry_sockets();
     {
       const std::scoped_lock hold{mutex_};
@@ -409,7 +398,6 @@ void responder::run() {
     std::shared_ptr<const directory> next;
     {
       const std::scoped_lock hold{mutex_};
-      if (stopping_) return;
       next = std::exchange(next_directory_, nullptr);
     }
     if (next) d.serve(std::move(next));

@@ -12,9 +12,8 @@
 #include <cstddef>
 #include <memory>
 #include <mutex>
-#include <thread>
 
-#include "messages/unique_fd.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/network/host/private_namespace.hpp"
 #include "runtime/network/services/directory.hpp"
 
@@ -25,9 +24,6 @@ class responder {
   /// `space` is the private namespace that contains the interfaces, or null for the host's
   /// namespace. It must outlive the responder.
   explicit responder(const private_namespace* space = nullptr);
-  ~responder();
-  responder(const responder&) = delete;
-  responder& operator=(const responder&) = delete;
 
   /// Replaces the directory that is served. The interfaces and their addresses must already exist.
   /// Thread-safe.
@@ -36,16 +32,14 @@ class responder {
   [[nodiscard]] std::string problem();
 
  private:
-  class worker;
+  class server;
   void run();
 
   const private_namespace* namespace_;
-  unique_fd wake_;
   std::mutex mutex_;  // protects the members below
   std::shared_ptr<const directory> next_directory_;
   std::string problem_;
-  bool stopping_ = false;
-  std::thread thread_;
+  worker worker_{"blixard-names"};
 };
 
 }  // namespace blixard::network

@@ -2,8 +2,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <sys/eventfd.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <sys/wait.h>
@@ -145,28 +143,23 @@ std::chrono::seconds next_restart_delay(std::chrono::seconds before, std::chrono
 }
 
 uplink_watch::uplink_watch(uplink& watched, problem_handler t)
-    : uplink_(watched), on_problem_(std::move(t)), stop_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-  thread_ = std::thread{[this] { run(); }};
+    : uplink_(watched), on_problem_(std::move(t)) {
+  worker_.start_or_retry([this] { run(); });
 }
 
-uplink_watch::~uplink_watch() {
-  (void)::eventfd_write(stop_.get(), 1);
-  thread_.join();
-}
-
-bool uplink_watch::wait_for(const unique_fd& process, int timeout_ms) const {
-  std::array<pollfd, 2> fds{{{stop_.get(), POLLIN, 0}, {process.get(), POLLIN, 0}}};
-  while (::poll(fds.data(), fds.size(), timeout_ms) < 0 && errno == EINTR) {
+bool uplink_watch::wait_for(const unique_fd& process) {
+  std::array<pollfd, 2> fds{{{worker_.wake_fd(), POLLIN, 0}, {process.get(), POLLIN, 0}}};
+  const thread_watch::idle waiting;
+  while (::poll(fds.data(), fds.size(), -1) < 0 && errno == EINTR) {
   }
   return fds[0].revents == 0;
 }
 
 void uplink_watch::run() {
-  ::prctl(PR_SET_NAME, "blixard-uplink");
   auto pause = 0s;
   for (;;) {
     const auto begin = steady::now();
-    if (const auto process = uplink_.process(); process && !wait_for(process, -1)) return;
+    if (const auto process = uplink_.process(); process && !wait_for(process)) return;
     pause = next_restart_delay(
         pause, std::chrono::duration_cast<std::chrono::seconds>(steady::now() - begin));
     std::string why = "slirp4netns has exited";
@@ -174,7 +167,7 @@ void uplink_watch::run() {
       // Keep the text constant, because every change to it is replicated to all nodes.
       on_problem_(why +
                   ", so VMs of this node can reach only each other; the node is restarting it");
-      if (!wait_for({}, static_cast<int>(pause / 1ms))) return;
+      if (!worker_.sleep(pause)) return;
       const auto done = uplink_.restart_process();
       if (done) break;
       why = done.error().message;

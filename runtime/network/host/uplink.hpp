@@ -9,11 +9,11 @@
 #include <map>
 #include <set>
 #include <string>
-#include <thread>
 #include <tl/expected.hpp>
 
 #include "messages/errc.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/network/host/persistent_process.hpp"
 #include "runtime/network/plan/desired_state.hpp"
 
@@ -78,19 +78,15 @@ class uplink_watch {
 
   /// The calling thread must be on the host's network.
   uplink_watch(uplink& watched, problem_handler t);
-  ~uplink_watch();
-  uplink_watch(const uplink_watch&) = delete;
-  uplink_watch& operator=(const uplink_watch&) = delete;
 
  private:
   void run();
-  /// Returns false if the thread must stop.
-  [[nodiscard]] bool wait_for(const unique_fd& process, int timeout_ms) const;
+  /// Waits until the process exits. Returns false if the thread must stop.
+  [[nodiscard]] bool wait_for(const unique_fd& process);
 
   uplink& uplink_;
   const problem_handler on_problem_;
-  const unique_fd stop_;
-  std::thread thread_;
+  worker worker_{"blixard-uplink"};
 };
 
 }  // namespace blixard::network

@@ -1,16 +1,13 @@
 #include "runtime/vm/guest/port_check.hpp"
 
-#include <fcntl.h>
 #include <netinet/in.h>
 #include <poll.h>
-#include <sched.h>
 #include <sys/socket.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <charconv>
-#include <thread>
 
 #include "messages/domain/identity.hpp"
 #include "runtime/base/os/system.hpp"
@@ -22,20 +19,6 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::size_t status_line_bytes = 12;  // "HTTP/1.1 200"
-
-unique_fd socket_in(const std::string& space) {
-  const auto make = [] {
-    return unique_fd{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
-  };
-  if (space.empty()) return make();
-  unique_fd out;
-  // setns() cannot be undone here, so call it in a temporary thread.
-  std::thread{[&] {
-    const unique_fd there{::open(space.c_str(), O_RDONLY | O_CLOEXEC)};
-    if (there && ::setns(there.get(), CLONE_NEWNET) == 0) out = make();
-  }}.join();
-  return out;
-}
 
 /// Binds the socket to the VM's tap device. Otherwise a host without a route to the VM would
 /// connect to any machine with that address on its LAN. Before Linux 5.7 only root may do this.
@@ -92,7 +75,10 @@ tl::expected<port_check, error> port_check::begin(const pb::HealthCheck& check,
                                                   const std::string& space) {
   port_check out;
   out.port_ = check.port();
-  out.fd_ = socket_in(route.link.empty() ? std::string{} : space);
+  const auto entered = run_in_namespace(route.link.empty() ? std::string{} : space, [&out] {
+    out.fd_ = unique_fd{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
+  });
+  if (!entered) return tl::unexpected(entered.error());
   if (!out.fd_ || !bind_to_device(out.fd(), route.link))
     return tl::unexpected(system_error("cannot create a socket"));
   sockaddr_in to{};

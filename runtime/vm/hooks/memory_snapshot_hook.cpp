@@ -153,7 +153,7 @@ memory_snapshot_hook::outcome memory_snapshot_hook::begin_stream() {
   const unique_fd theirs{ends[1]};
   if (!guard_.send(guard_commands::copy_memory{}, {&ends[1], 1}))
     return tl::unexpected(make_error(errc::unavailable, "its guard does not respond"));
-  job_ = std::async(std::launch::async, [from = socket_.get(), to = files_, header = header_] {
+  job_ = worker_.ask([from = socket_.get(), to = files_, header = header_] {
     auto written = write_memory(from, to, header);
     if (!written) ::shutdown(from, SHUT_RDWR);  // resumes the guest immediately
     return written;

@@ -14,6 +14,7 @@
 #include <optional>
 #include <string>
 
+#include "runtime/base/os/worker.hpp"
 #include "runtime/guard/shared/memory_file.hpp"
 #include "runtime/vm/guest/guest_identity.hpp"
 #include "runtime/vm/hooks/agent_hook.hpp"
@@ -94,6 +95,7 @@ class memory_snapshot_hook final : public vm_hook {
 
   unique_fd socket_;  // read by job_
   std::future<outcome> job_;
+  worker worker_{"blixard-saver"};
 };
 
 }  // namespace blixard::vm

@@ -132,6 +132,7 @@ std::uint64_t bytes_below(const std::string& directory, const std::atomic<bool>&
   std::error_code failed;
   for (fs::recursive_directory_iterator at{directory, failed}, end; !failed && at != end && !stop;
        at.increment(failed)) {
+    thread_watch::progress();
     if (const auto file = stat_of(at->path().string())) bytes += held_bytes(*file);
   }
   return bytes;
@@ -191,7 +192,6 @@ std::uint64_t charged_disk_bytes(const std::string& data_dir) {
 // ------------------------------------------------------------------ vm_store
 
 vm_store::vm_store(std::string data_dir) : data_dir_(std::move(data_dir)) {}
-vm_store::~vm_store() { stop(); }
 
 tl::expected<void, error> vm_store::start() {
   for (const char* name : {"/vms", "/disks", "/trash"})
@@ -199,19 +199,7 @@ tl::expected<void, error> vm_store::start() {
   // Make the removals of an earlier node process durable before they are reported.
   if (auto synced = sync_path(data_dir_ + "/trash"); !synced) return synced;
   if (auto removed = remove_old_links(data_dir_); !removed) return removed;
-  stopping_ = false;
-  thread_ = std::thread{[this] { work(); }};
-  return {};
-}
-
-void vm_store::stop() {
-  if (!thread_.joinable()) return;
-  {
-    const std::scoped_lock lock{mutex_};
-    stopping_ = true;
-  }
-  woken_.notify_all();
-  thread_.join();
+  return worker_.start([this] { work(); });
 }
 
 std::string vm_store::directory_of(vm_id id) const { return data_dir_ + "/vms/" + to_string(id); }
@@ -227,7 +215,7 @@ void vm_store::hold(vm_id id, const vm_files* files) {
   if (!is_new && at->second == ids) return;
   at->second = std::move(ids);
   changed_ = true;
-  woken_.notify_all();
+  worker_.wake();
 }
 
 void vm_store::release(vm_id id) {
@@ -268,11 +256,9 @@ void vm_store::set_replicas(vm_id id, std::set<std::string> disks) {
 }
 
 void vm_store::wake() {
-  {
-    const std::scoped_lock lock{mutex_};
-    changed_ = true;
-  }
-  woken_.notify_all();
+  const std::scoped_lock lock{mutex_};
+  changed_ = true;
+  worker_.wake();
 }
 
 std::set<vm_id> vm_store::held() const {
@@ -535,24 +521,22 @@ std::vector<vm_store::stored_directory> vm_store::scan() const {
 
 void vm_store::work() {
   background quiet;
-  std::unique_lock lock{mutex_};
-  while (!stopping_) {
-    const auto has_updates = [this] { return changed_ || stopping_; };
-    if (!trash_.empty() && !woken_.wait_for(lock, trash_every, has_updates)) {
-      lock.unlock();
+  for (;;) {
+    std::unique_lock lock{mutex_};
+    if (!worker_.wait(lock, trash_.empty() ? worker::forever : trash_every,
+                      [this] { return changed_; }))
+      return;
+    const bool has_changed = std::exchange(changed_, false);
+    lock.unlock();
+    if (!has_changed) {
       rescan_trash();
-      lock.lock();
       continue;
     }
-    woken_.wait(lock, has_updates);
-    changed_ = false;
-    lock.unlock();
     run_removals();
     list();
     for (const auto& name : names_in(data_dir_ + "/trash"))
-      remove_tree(data_dir_ + "/trash/" + name, stopping_, quiet);
-    lock.lock();
-    woken_.wait_for(lock, scan_every, [this] { return stopping_.load(); });
+      remove_tree(data_dir_ + "/trash/" + name, worker_.stop_flag(), quiet);
+    worker_.sleep(scan_every);
   }
 }
 
@@ -611,7 +595,8 @@ void vm_store::list() {
     if (one.used || protected_ids.contains(one.id)) continue;
     set_aside += one.path.substr(data_dir_.size()) + "\n";
     const auto known = sizes_.find(one.path);
-    const auto bytes = known == sizes_.end() ? bytes_below(one.path, stopping_) : known->second;
+    const auto bytes =
+        known == sizes_.end() ? bytes_below(one.path, worker_.stop_flag()) : known->second;
     sizes.emplace(one.path, bytes);
     pb::KeptFiles file;
     file.set_id(uuid_of(one.id));
@@ -652,7 +637,7 @@ std::vector<std::string> vm_store::to_remove() const {
 void vm_store::publish(std::shared_ptr<set_aside_files> now, std::string set_aside) {
   {
     const std::scoped_lock lock{mutex_};
-    if (!settled_ || stopping_) return;
+    if (!settled_ || worker_.is_stopping()) return;
     if (!set_aside_files_ || !same(*set_aside_files_, *now)) set_aside_files_ = std::move(now);
   }
   // If the write fails because the disk is full, it is retried after the next scan.

@@ -14,7 +14,6 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -22,13 +21,13 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <thread>
 #include <tl/expected.hpp>
 #include <vector>
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/vm/host/vm_record.hpp"
 #include "runtime/vm/qemu/qemu.hpp"
 
@@ -131,14 +130,11 @@ struct vm_files {
 class vm_store {
  public:
   explicit vm_store(std::string data_dir);
-  ~vm_store();
-  vm_store(const vm_store&) = delete;
-  vm_store& operator=(const vm_store&) = delete;
 
   /// Creates the directories, removes the hard links of earlier releases, and resumes any
   /// interrupted deletions. Errors: those of system_error.
   [[nodiscard]] tl::expected<void, error> start();
-  void stop();
+  void stop() { worker_.stop(); }
 
   /// Marks the VM's files as in use. If `files` is null, marks all files that carry the VM's id.
   void hold(vm_id id, const vm_files* files);
@@ -228,14 +224,11 @@ class vm_store {
   [[nodiscard]] std::set<std::string> protected_ids() const;
 
   std::string data_dir_;
-  std::thread thread_;
-  std::atomic<bool> stopping_{false};  // set by stop(); the thread checks it between files
 
   // Held while files are created or renamed: when a VM starts or is deleted, and during a removal.
   std::mutex rename_mutex_;
 
   mutable std::mutex mutex_;  // protects the members below; held only briefly
-  std::condition_variable woken_;
   bool changed_ = true;
   bool settled_ = false;
   /// The file ids in use, by VM; an empty set means all files with that VM id.
@@ -251,6 +244,8 @@ class vm_store {
   std::map<std::string, std::uint64_t> sizes_;
   std::optional<std::string> set_aside_;  // the text last written to the `set-aside` file
   std::map<std::string, trash_scan_result> trash_sizes_;  // by key
+
+  worker worker_{"blixard-files"};
 };
 
 }  // namespace blixard::vm

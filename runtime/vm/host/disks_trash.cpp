@@ -33,6 +33,7 @@ std::uint64_t allocated_size_of(const std::string& directory, const std::atomic<
   std::error_code failed;
   for (std::filesystem::recursive_directory_iterator at{directory, failed}, end;
        !failed && at != end && !stop; at.increment(failed)) {
+    thread_watch::progress();
     struct stat file {};
     if (::lstat(at->path().c_str(), &file) != 0) continue;
     bytes += static_cast<std::uint64_t>(file.st_blocks) * unit_bytes;
@@ -100,7 +101,7 @@ void vm_store::scan_trash(set_aside_files& into) {
     auto found = is_known ? known->second : trash_scan_result{files.key, whole};
     const bool measures = !is_known && is_idle;
     const auto add = [&](const std::string& directory, const std::string& pool) {
-      const auto bytes = measures ? allocated_size_of(directory, stopping_) : 0;
+      const auto bytes = measures ? allocated_size_of(directory, worker_.stop_flag()) : 0;
       found.bytes += bytes;
       if (!pool.empty()) found.pooled_bytes += bytes;
       if (!is_short.contains(pool)) is_short[pool] = needs_space(data_dir_, pool);

@@ -1,7 +1,6 @@
 #include "runtime/vm/host/second_fence.hpp"
 
 #include <poll.h>
-#include <pthread.h>
 
 #include <utility>
 #include <vector>
@@ -17,22 +16,21 @@ static_assert(std::chrono::nanoseconds{second_fence::delay_ns} +
                   std::chrono::milliseconds{freezer::freeze_within_ms} <
               limits::lease_margin);
 
-second_fence::second_fence(std::shared_ptr<const lease_page> lease)
-    : lease_(std::move(lease)), thread_([this] {
-        ::pthread_setname_np(::pthread_self(), "blixard-fence");
-        // Without a timer, poll() ignores the descriptor.
-        constexpr int interval_ms = lease_watch::poll_interval_ns / 1'000'000;
-        for (pollfd due{timer_.fd(), POLLIN, 0}; check();)
-          ::poll(&due, 1, due.fd < 0 ? interval_ms : -1);
-      }) {}
+second_fence::second_fence(std::shared_ptr<const lease_page> lease) : lease_(std::move(lease)) {
+  thread_.start_or_retry([this] {
+    // Without a timer, poll() ignores the descriptor.
+    constexpr int interval_ms = lease_watch::poll_interval_ns / 1'000'000;
+    for (pollfd due{timer_.fd(), POLLIN, 0}; check();) {
+      const thread_watch::idle waiting;
+      ::poll(&due, 1, due.fd < 0 ? interval_ms : -1);
+    }
+  });
+}
 
 second_fence::~second_fence() {
-  {
-    const std::scoped_lock lock{mutex_};
-    is_stopping_ = true;
-    timer_.wake_at(0);
-  }
-  thread_.join();
+  const std::scoped_lock lock{mutex_};
+  thread_.request_stop();
+  timer_.wake_at(0);
 }
 
 void second_fence::watch(std::uint64_t vm, target processes) {
@@ -52,7 +50,7 @@ void second_fence::forget(std::uint64_t vm) {
 /// Does what is due, and sets the timer. Returns false if the thread must end.
 bool second_fence::check() {
   const std::scoped_lock lock{mutex_};
-  if (is_stopping_) return false;
+  if (thread_.is_stopping()) return false;
   const auto deadline_ns = lease_->current().deadline_ns;
   const auto now_ns = boottime_ns();
   if (now_ns < deadline_ns) thaw_all();

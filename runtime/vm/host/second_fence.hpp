@@ -20,8 +20,8 @@
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 
+#include "runtime/base/os/worker.hpp"
 #include "runtime/guard/process/freezer.hpp"
 #include "runtime/guard/process/lease_watch.hpp"
 
@@ -45,8 +45,6 @@ class second_fence {
   explicit second_fence(std::shared_ptr<const lease_page> lease);
   /// Frozen VMs stay frozen.
   ~second_fence();
-  second_fence(const second_fence&) = delete;
-  second_fence& operator=(const second_fence&) = delete;
 
   /// Adds a VM or replaces its target, unless the fence has it frozen.
   void watch(std::uint64_t vm, target processes);
@@ -65,10 +63,9 @@ class second_fence {
 
   const std::shared_ptr<const lease_page> lease_;
   const lease_timer timer_;
-  std::mutex mutex_;  // protects the next two
+  std::mutex mutex_;  // protects vms_
   std::map<std::uint64_t, watched> vms_;
-  bool is_stopping_ = false;
-  std::thread thread_;
+  worker thread_{"blixard-fence"};
 };
 
 }  // namespace blixard::vm

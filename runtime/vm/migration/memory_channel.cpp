@@ -2,17 +2,13 @@
 
 #include <poll.h>
 #include <sys/eventfd.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
 #include <array>
-#include <atomic>
 #include <cerrno>
 #include <future>
 #include <string_view>
-#include <system_error>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -86,6 +82,7 @@ outcome wire::wait(short events, int other, short other_events) const {
                              {events == 0 ? -1 : stream_->fd(), events, 0},
                              {other_events == 0 ? -1 : other, other_events, 0}}};
   const auto left_ms = until_ms_ - std::min(until_ms_, monotonic_ms());
+  const thread_watch::idle waiting;
   if (left_ms == 0 || ::poll(fds.data(), fds.size(), static_cast<int>(left_ms)) == 0)
     return lost("it does not respond");
   if (fds[0].revents != 0) return lost("the connection was cancelled");
@@ -242,40 +239,30 @@ void wire::pump(const unique_fd& qemu) {
 struct memory_channel::call {
   node_id peer;
   unique_fd stop_fd{::eventfd(0, EFD_CLOEXEC)};
-  std::atomic<bool> is_over{false};  // set last by the thread; read before joining it
-  std::thread thread;
 
   void end() const { (void)::eventfd_write(stop_fd.get(), 1); }
 };
 
-bool memory_channel::start(node_id peer, std::function<void(call&)> work) {
-  const std::scoped_lock hold{mutex_};
-  std::erase_if(calls_, [](const auto& one) {
-    if (!one->is_over) return false;
-    one->thread.join();
-    return true;
-  });
+worker::outcome memory_channel::start(node_id peer, std::function<void(call&)> work) {
   auto fresh = std::make_shared<call>();
-  if (stopping_ || calls_.size() >= connections_max || !fresh->stop_fd) return false;
+  if (!fresh->stop_fd) return tl::unexpected(system_error("cannot create an eventfd"));
   fresh->peer = peer;
-  try {
-    fresh->thread = std::thread{[&own = *fresh, run = std::move(work)] {
-      ::prctl(PR_SET_NAME, "blixard-memory");
-      run(own);
-      own.is_over = true;
-    }};
-  } catch (const std::system_error&) {
-    return false;
-  }
-  calls_.push_back(std::move(fresh));
-  return true;
+  const std::scoped_lock hold{mutex_};
+  std::erase_if(calls_, [](const auto& one) { return one.expired(); });
+  calls_.push_back(fresh);
+  return worker_.start([own = std::move(fresh), run = std::move(work)] { run(*own); });
 }
 
 void memory_channel::submit(outgoing_request what,
                             std::function<void(memory_response, unique_fd)> done) {
   const auto to = what.to;
-  if (!start(to, [this, asked = std::move(what), done](call& own) { dial(own, asked, done); }))
-    done(lost("this node is migrating too many VMs in parallel"), {});
+  const auto started =
+      start(to, [this, asked = std::move(what), done](call& own) { dial(own, asked, done); });
+  if (started) return;
+  const auto& why = started.error();
+  done(lost(why.code == errc::overloaded ? "this node is migrating too many VMs in parallel"
+                                         : why.message),
+       {});
 }
 
 void memory_channel::dial(call& own, const outgoing_request& what,
@@ -324,19 +311,18 @@ void memory_channel::answer(call& own, std::unique_ptr<net::byte_stream> stream)
 
 void memory_channel::close_connections_of(node_id peer) {
   const std::scoped_lock hold{mutex_};
-  for (const auto& one : calls_)
-    if (one->peer == peer) one->end();
+  for (const auto& known : calls_)
+    if (const auto one = known.lock(); one && one->peer == peer) one->end();
 }
 
 void memory_channel::stop() {
-  std::list<std::shared_ptr<call>> all;
+  worker_.request_stop();
   {
     const std::scoped_lock hold{mutex_};
-    stopping_ = true;
-    all.swap(calls_);
+    for (const auto& known : calls_)
+      if (const auto one = known.lock()) one->end();
   }
-  for (const auto& one : all) one->end();
-  for (const auto& one : all) one->thread.join();
+  worker_.stop();
 }
 
 }  // namespace blixard::vm

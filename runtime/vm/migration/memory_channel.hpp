@@ -21,6 +21,7 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/base/os/worker.hpp"
 #include "runtime/net/io/byte_stream.hpp"
 
 namespace blixard::net {
@@ -83,15 +84,15 @@ class memory_channel {
 
  private:
   struct call;
-  [[nodiscard]] bool start(node_id peer, std::function<void(call&)> work);
+  [[nodiscard]] worker::outcome start(node_id peer, std::function<void(call&)> work);
   void dial(call& own, const outgoing_request& what,
             const std::function<void(memory_response, unique_fd)>& done);
   void answer(call& own, std::unique_ptr<net::byte_stream> stream);
 
   const settings settings_;
-  std::mutex mutex_;  // protects the members below
-  std::list<std::shared_ptr<call>> calls_;
-  bool stopping_ = false;
+  std::mutex mutex_;                      // protects calls_
+  std::list<std::weak_ptr<call>> calls_;  // their threads own them
+  worker worker_{"blixard-memory", {.threads = connections_max}};
 };
 
 }  // namespace blixard::vm

@@ -32,6 +32,7 @@ ELSEWHERE = {
     "integration/vm/deletion_test.py": {"trash.purged_early"},
     "integration/cluster/clocks_test.py": {"node.clock_wrong", "cluster.deletions_held"},
     "integration/vm/maintain_test.py": {"cluster.maintenance_failed"},
+    "integration/faults/threads_test.py": {"node.worker_stuck"},
     "integration/cluster/half_broken_test.py": {"node.drive_slow"},
     "integration/cluster/links_test.py": {"node.link_bad", "cluster.path_bad", "cluster.two_voters"},
     "integration/disks/rescue_test.py": {"disk.lost", "disk.copy_kept"},

@@ -274,6 +274,18 @@ TEST_F(problems, a_tenant_sees_only_its_own_and_a_lost_majority) {
   EXPECT_THAT(kinds(viewer_of("*")), SizeIs(3));
 }
 
+TEST_F(problems, a_stuck_worker_is_listed_unless_the_drive_of_its_node_hangs) {
+  host_report report{.stuck = {"blixard-pools", 130}};
+  known.observer = [&report](node_id id) {
+    return node_observation{.host = id == node_id{2} ? report : host_report{}};
+  };
+  EXPECT_THAT(kinds(), ElementsAre("node.worker_stuck"));
+  EXPECT_THAT(search().all.at("node/2/worker").text(),
+              HasSubstr("the worker blixard-pools of node 2 has made no progress for 2m"));
+  report.drive.silent_ms = 130'000;
+  EXPECT_THAT(kinds(), ElementsAre("node.drive_slow"));
+}
+
 TEST_F(problems, a_repairing_node_and_an_expiring_token_are_listed) {
   known.observer = [](node_id id) { return node_observation{.recovering = id == node_id{2}}; };
   EXPECT_THAT(kinds(), ElementsAre("node.recovering"));

@@ -94,6 +94,7 @@ class problem_search {
   void check_drive(const pb::Node& node, const drive_status& drive);
   void check_clock(const pb::Node& node, std::int64_t error_ms);
   void check_held_deletions();
+  void check_workers(const pb::Node& node, const stuck_worker& stuck);
   void check_purges(const pb::Node& node);
   void check_host(const pb::Node& node, const best_host& best);
   void check_bridges(const pb::Node& node);

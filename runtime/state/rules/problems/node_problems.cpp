@@ -112,6 +112,7 @@ void problem_search::check_node(const pb::Node& node, const node_observation& se
   const auto& drive = seen.host.drive;
   check_drive(node, drive);
   check_clock(node, seen.host.clock_error_ms);
+  if (!drive.is_stalled()) check_workers(node, seen.host.stuck);  // otherwise the cause is listed
   // A node that still reports its slow drive is reachable, even if Raft's answers wait for a sync.
   const bool is_silent = state == condition::unreachable && !drive.is_slow();
   const auto rebuild = seen.witness ? "" : rebuild_text(node);
@@ -211,6 +212,23 @@ void problem_search::check_drive(const pb::Node& node, const drive_status& drive
                                        : name + " is slow: a sync takes " + rounded(drive.sync_ms),
        "VMs may freeze if another node fails. Check `iostat -x 1` and `dmesg` on that host; move "
        "busy disks to another pool, or replace the drive"});
+}
+
+void problem_search::check_workers(const pb::Node& node, const stuck_worker& stuck) {
+  if (stuck.name.empty()) return;
+  const auto name = "the worker " + stuck.name + " of node " + names_(node.id());
+  const auto key = node_key(node) + "/worker";
+  if (stuck.has_no_thread)
+    add(alert_kinds::worker_stuck, key, {.node = node.id()},
+        {name + " cannot start, because its host has no free thread",
+         "free memory or end processes on that host, or raise TasksMax or kernel.pid_max; the node "
+         "keeps trying"});
+  else
+    add(alert_kinds::worker_stuck, key, {.node = node.id()},
+        {name + " has made no progress for " +
+             format_duration_ms(stuck.seconds / 60 * std::uint64_t{60'000}),
+         "check `dmesg` on that host for a drive or a mount that hangs; see \"Stuck workers\" in "
+         "the manual"});
 }
 
 void problem_search::check_host(const pb::Node& node, const best_host& best) {

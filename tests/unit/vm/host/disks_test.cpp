@@ -193,6 +193,7 @@ TEST_F(vm_disks, the_links_of_earlier_releases_are_removed_but_no_only_copy) {
   const auto only = old_disk(6, "web", "pages");
   fs::create_hard_link(only, dir_ / "made by cp -al");
   store_->stop();
+  store_ = std::make_unique<vm_store>(dir_.path());
   ASSERT_TRUE(store_->start());
   EXPECT_FALSE(fs::exists(dir_ / "vms/5/disk.raw"));
   EXPECT_EQ(head(path, 4), "rows");
