@@ -30,6 +30,10 @@ def violations(path, text, mode=0o644, others=None):
 
 class RulesTest(unittest.TestCase):
     REFUSED = [
+        *(("actors/a.cpp", code, "starts a thread") for code in (
+            "std::thread t;", "std::vector<std::jthread> all;", "auto f = std::async(run);",
+            "::pthread_create(&t, nullptr, run, nullptr);", "system.spawn<probe, caf::detached>();")),
+        ("apps/node/node.cpp", "std::thread t;", "starts a thread"),
         *(("runtime/state/a.cpp", code, "bypasses") for code in (
             "c.set_state(pb::Disk::COPY_OUT);", "disk.clear_copies();", "disk.mutable_copies()->RemoveLast();",
             "forget_replicas(disk);", "request_removals(all, lists);", "place_replica(vm, request, 0);")),
@@ -87,6 +91,9 @@ class RulesTest(unittest.TestCase):
         ("runtime/vm/a.cpp", "// tests/unit/vm/guards has them all", "tests/unit/vm/guards is not"),
     ]
     ALLOWED = [
+        ("runtime/vm/a.cpp", "std::thread::hardware_concurrency(); std::this_thread::yield();  // std::thread"),
+        ("apps/node/node.cpp", "system.spawn<images, caf::detached>();"),
+        ("tests/unit/a.cpp", "std::thread t;"),
         ("runtime/state/a.cpp", "if (w.level() >= links_level || in.level == 0) go();"),
         ("actors/a.cpp", "if (in.level < limits::level_min || in.level >= recovered_retention_level) go();"),
         ("actors/a.cpp", '#include "runtime/consensus/raft/core.hpp"\n#include "metrics/registry.hpp"'),
