@@ -281,11 +281,10 @@ or_error<void> new_host::wait_and_report() const {
     const auto got = ask_once({.addresses = token_.addresses, .tls = *tls}, frame_kind::query, q);
     if (!got || std::ranges::none_of(got->status().members(), is_present)) continue;
     for (const auto& m : got->status().members())
-      if (m.id() != config_.id.value() && m.name() == host_.settings.get("name"))
-        std::printf(
-            "warning: node %s is also named %s: change `name` in the settings of one, and restart "
-            "it\n",
-            std::to_string(m.id()).c_str(), m.name().c_str());
+      if (const auto wanted = host_.settings.get("name");
+          m.id() == config_.id.value() && wanted && m.name() != *wanted)
+        std::printf("another node is named %s, so this one is named %s\n", wanted->c_str(),
+                    m.name().c_str());
     std::printf("node %s has joined: %td of %td nodes are ready\n", id.c_str(),
                 std::ranges::count_if(got->status().members(), is_ready),
                 std::ranges::count_if(got->status().members(), is_member));

@@ -165,7 +165,7 @@ class Hosts(Case):
         c.start()
         self.wait_until_ready(a, 1, 2, 3)
 
-    def test_a_new_node_is_named_after_its_host_and_a_shared_name_is_shown_as_an_id(self):
+    def test_a_new_node_is_named_after_its_host_and_a_name_that_is_taken_gets_the_id(self):
         own = socket.gethostname().split(".")[0].lower()
         if not re.fullmatch("[a-z]([a-z0-9-]*[a-z0-9])?", own) or own == "localhost":
             self.skipTest(f"{own} is no name for a node")
@@ -177,7 +177,7 @@ class Hosts(Case):
         eventually("node 2 has its name", lambda: a.ctl("node", "show", own)[0] == 0)
         c.join_and_start(a.invite())
         self.wait_until_ready(a, 1, 2, 3)
-        eventually("the pools are listed by ID", lambda: re.search(r"(?m)^default +3 ", a.root("pool", "list")))
+        self.assertEqual([node["name"] for node in a.ok("node", "list")["nodes"]], ["first", own, f"{own}-3"])
         alone = self.host()
         output = alone.setup("init", "--http", "0.0.0.0:7080")
         self.assertIn(f"https://{alone.address.partition(':')[0]}:7080;", output)

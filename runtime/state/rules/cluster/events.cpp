@@ -54,7 +54,7 @@ class event_listing final : public chunked_listing {
         q_(query.event_list()),
         caller_name_(query.who().name()),
         caller_(std::move(caller)),
-        names_(names_of(t.vms_and_nodes.inventory())),
+        nodes_(t.vms_and_nodes.inventory()),
         next_(std::max(t.applied.value(), q_.after())),
         to_find_(q_.has_after() ? 0 : page_size_for(q_.limit())) {
     all_.full.for_each_from(q_.after(), [&](const event_table::item& i) {
@@ -174,7 +174,7 @@ class event_listing final : public chunked_listing {
       event_.mutable_who()->clear_token();
       if (role_for(event_) == pb::ROLE_NONE) event_.clear_who();
     }
-    describe::annotate(event_, names_);
+    describe::annotate(event_, names_at(nodes_, log_index{event_.index()}));
     const auto size = event_.ByteSizeLong();
     event_.SerializeWithCachedSizesToArray(add_item(size));
   }
@@ -183,7 +183,7 @@ class event_listing final : public chunked_listing {
   const pb::EventList q_;
   const std::string caller_name_;
   const permissions caller_;
-  const describe::namer names_;
+  const inventory nodes_;
   std::uint64_t next_;
   std::size_t to_find_;                        // matches still to find in the backward scan
   std::pair<std::size_t, std::size_t> first_;  // page and position of the oldest match

@@ -13,6 +13,7 @@
 #include "runtime/state/core/condition.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/network_status.hpp"
+#include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replicas.hpp"
 #include "runtime/state/core/text.hpp"
@@ -245,6 +246,10 @@ void node_commands::register_node(const pb::NodeRegister& reg, pb::Answer& answe
   }
   if (is_update) carry_over_reports(*old, now);
   carry_over_trash(tables, old.get(), is_update, now);
+  if (level() >= node_names_level) {
+    now.set_name(free_node_name(vms_and_nodes.inventory(), id, now.name(), is_update));
+    record_former_name(old.get(), applied, now);
+  }
   const bool same_disk = old && old->disk() == now.disk();
   vms_and_nodes.put_node(std::move(now));
   if (same_disk && level() >= return_vms_level) return_vms_to_node(id);
@@ -484,6 +489,10 @@ void node_commands::record_address(const pb::ConfChange& change) {
     *now.mutable_survey() = old->survey();
     *now.mutable_pools() = old->pools();
   }
+  if (level() >= workflows_level && old && !old->survey().given_up().empty())
+    *now.mutable_survey()->mutable_given_up() = old->survey().given_up();
+  if (level() >= node_names_level)
+    who.set_name(free_node_name(vms_and_nodes.inventory(), id, who.name(), false));
   const bool other_disk = who.disk() != 0 && (!old || old->disk() != who.disk());
   const bool other_name = level() >= witness_name_level && !who.name().empty() &&
                           who.name().size() <= text_max_bytes && who.name() != now.name();
@@ -493,6 +502,7 @@ void node_commands::record_address(const pb::ConfChange& change) {
     return;
   if (has_addresses) *now.mutable_host_addresses() = who.host_addresses();
   if (other_name) now.set_name(who.name());
+  if (level() >= node_names_level) record_former_name(old.get(), applied, now);
   if (other_disk) replace_disk(old.get(), who.disk(), now);
   if (level() >= drains_level && now.removed()) {  // it was drained only to be removed
     now.set_cordoned(false);
