@@ -217,6 +217,7 @@ void damage_monitor::run() {
       one.set_what(pb::CopiesChange::DAMAGE);
       one.set_node(self_.value());
       one.set_disk_id(disk->id());
+      one.set_repaired_index(disk->repaired_index());
       add_damage(*disk, file, one);
       if (add_saved(directory, *disk, one) || !one.damage().empty() || one.has_verified())
         reports.push_back(std::move(one));

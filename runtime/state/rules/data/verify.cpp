@@ -297,6 +297,8 @@ std::vector<reason> events_of(const pb::Verified& found, std::uint32_t level) {
 }
 
 void record_when_they_differed(const command_context& w, pb::Vm& vm) {
+  if (w.level() >= late_damage_level && has_repaired_damage(vm.verified()))
+    for (auto& disk : *vm.mutable_disks()) disk.set_repaired_index(w.applied.value());
   const auto& found = vm.verified();
   const auto differs_now = [](const auto& c) { return c.earlier_ms() == 0 && is_flawed(c); };
   for (auto& disk : *vm.mutable_disks()) {
@@ -459,6 +461,7 @@ std::vector<reason> record_copy_findings(const command_context& w, const pb::Dis
     return out;
   const auto repaired = change.verified().rewritten();
   if (repaired != 0) record_repair_from_others(disk, change.node());
+  if (repaired != 0 && w.level() >= late_damage_level) disk.set_repaired_index(w.applied.value());
   if (!has_ended && change.what() != pb::CopiesChange::REWRITE) return out;
   const auto damaged = has_ended ? record_reported_damage(disk, index, change) : 0;
   if (has_ended) record_resynchronisation(disk, *target, change);
@@ -478,7 +481,10 @@ void apply_damage_report(const command_context& w, const pb::CopiesChange& repor
         replica_on(disk.copies(), node_id{report.node()}) == nullptr)
       return false;
     record_saved_blocks(w, disk, report, tenant, name);
-    const auto damaged = record_reported_damage(disk, 0, report);
+    // A repair may have overtaken the report. If not, the node reads the blocks and reports again.
+    const bool is_late =
+        w.level() >= late_damage_level && report.repaired_index() != disk.repaired_index();
+    const auto damaged = is_late ? 0 : record_reported_damage(disk, 0, report);
     const auto repaired = report.verified().rewritten();
     if (damaged + repaired != 0) disk.set_damage_reported_ms(w.time_ms);
     if (repaired != 0)

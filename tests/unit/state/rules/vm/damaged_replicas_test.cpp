@@ -27,8 +27,9 @@ struct damaged_replica : testing::named_disks, ::testing::WithParamInterface<std
     ASSERT_EQ(f.vm("db").node(), 1U);
   }
   pb::Answer execute(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
-  void report_damage(std::uint64_t node) {
+  void report_damage(std::uint64_t node, std::uint64_t repaired_index = 0) {
     auto c = from_text<pb::Command>("copies_change { what: DAMAGE }");
+    c.mutable_copies_change()->set_repaired_index(repaired_index);
     c.mutable_copies_change()->set_node(node);
     c.mutable_copies_change()->set_disk_id(disk("db").id());
     c.mutable_copies_change()->add_damage()->set_damaged(node);
@@ -43,6 +44,22 @@ struct damaged_replica : testing::named_disks, ::testing::WithParamInterface<std
   }
 };
 INSTANTIATE_TEST_SUITE_P(on_node, damaged_replica, ::testing::Values(2, 3));
+
+TEST_P(damaged_replica, a_report_that_a_repair_has_overtaken_marks_nothing) {
+  report_damage(damaged);
+  const auto vm = f.vm("db");
+  ASSERT_EQ(execute("copies_change { what: VERIFY node: 1 vm: " + std::to_string(vm.id()) +
+                    " generation: " + std::to_string(vm.copies_generation()) +
+                    " verified { id: " + std::to_string(vm.verifying().id()) +
+                    " judged {} copies { node: " + std::to_string(sound) + " } copies { node: " +
+                    std::to_string(damaged) + " differing: 1 damaged: 1 repaired: true } } }")
+                .message(),
+            "");
+  report_damage(damaged);
+  EXPECT_FALSE(disk("db").differs());
+  report_damage(damaged, disk("db").repaired_index());
+  EXPECT_TRUE(disk("db").differs());
+}
 
 TEST_P(damaged_replica, a_failover_chooses_the_sound_one) {
   report_damage(damaged);
