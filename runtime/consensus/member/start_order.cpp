@@ -34,12 +34,14 @@ bool is_starting_up(const pb::Vm& vm) {
 
 }  // namespace
 
+start_order::run start_order::run_of(const pb::Vm& vm) { return {vm.node(), vm.pid(), vm.phase()}; }
+
 std::vector<start_order::vm_ptr> start_order::begin(const state::machine& m) {
   auto all = m.vms_on(self_);
   std::ranges::sort(all, {}, [](const vm_ptr& vm) { return state::pending_position::of(*vm); });
   waiters_.clear();
   updated_.clear();
-  begun_at_ = m.applied_index();
+  first_seen_.clear();
   distrust_ticks_ = (m.failover_after_seconds() + election_seconds) * ticks_per_second;
   power_on_ticks_ = power_on_seconds * ticks_per_second;
   for (const auto& vm : all)
@@ -63,7 +65,9 @@ void start_order::on_state_changed(const state::machine& m, std::vector<vm_id>& 
     if (waiters_.empty() || (vm && !awaited_.contains({vm->spec().tenant(), vm->spec().name()})))
       continue;
     needs_refresh_ = true;
-    if (vm && distrust_ticks_ != 0 && m.applied_index() > begun_at_) updated_.insert(id);
+    const auto first = first_seen_.find(id);
+    if (vm && distrust_ticks_ != 0 && (first == first_seen_.end() || first->second != run_of(*vm)))
+      updated_.insert(id);
   }
   if (needs_refresh_) refresh(m, changed);
 }
@@ -72,7 +76,10 @@ bool start_order::tick() noexcept {
   const auto ends = [](std::uint64_t& ticks) { return ticks != 0 && --ticks == 0; };
   const bool distrust_ends = ends(distrust_ticks_);
   if (!ends(power_on_ticks_) && !distrust_ends) return false;
-  if (distrust_ends) updated_.clear();
+  if (distrust_ends) {
+    updated_.clear();
+    first_seen_.clear();
+  }
   needs_refresh_ = !waiters_.empty();
   return needs_refresh_;
 }
@@ -83,7 +90,11 @@ void start_order::refresh(const state::machine& m, std::vector<vm_id>& changed) 
   std::erase_if(waiters_, [&](const auto& each) { return !m.vm(each.first); });
   for (auto& [id, known] : waiters_) {
     const auto vm = m.vm(id);
-    for (const auto& name : vm->spec().after()) awaited_.emplace(vm->spec().tenant(), name);
+    for (const auto& name : vm->spec().after()) {
+      awaited_.emplace(vm->spec().tenant(), name);
+      if (const auto other = distrust_ticks_ == 0 ? nullptr : m.vm(vm->spec().tenant(), name))
+        first_seen_.try_emplace(vm_id{other->id()}, run_of(*other));
+    }
     auto name = awaited_by(m, *vm, known.distrusts_running && distrust_ticks_ != 0);
     if (name == known.waits_for) continue;
     known.waits_for = std::move(name);
@@ -97,8 +108,11 @@ std::string start_order::awaited_by(const state::machine& m, const pb::Vm& vm,
   for (const auto& name : vm.spec().after()) {
     const auto other = m.vm(vm.spec().tenant(), name);
     if (!other) continue;
-    const bool may_be_gone = distrusts_running && other->phase() == pb::PHASE_RUNNING &&
-                             !updated_.contains(vm_id{other->id()});
+    const bool has_guest =
+        other->phase() == pb::PHASE_RUNNING ||
+        (other->phase() == pb::PHASE_PAUSED && other->desired() == pb::DESIRED_RUNNING);
+    const bool may_be_gone =
+        distrusts_running && has_guest && !updated_.contains(vm_id{other->id()});
     const bool may_come_back = power_on_ticks_ != 0 && has_lost_its_node(*other);
     if (may_be_gone || may_come_back || is_starting_up(*other)) return name;
   }

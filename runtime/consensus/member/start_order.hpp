@@ -7,9 +7,9 @@
 // at most five minutes (runtime/vm/host/lifecycle.hpp).
 //
 // After a power failure, the state still shows all VMs as running. A node that has just registered
-// therefore distrusts that status until the VM is updated, or until the VM's node would have been
-// declared down. VMs that kept running are not affected. The other hosts may also come up minutes
-// later, so for five minutes it waits for a VM that has lost its node, too.
+// therefore distrusts that status until the VM's node reports another, or until the VM's node would
+// have been declared down. VMs that kept running are not affected. The other hosts may also come up
+// minutes later, so for five minutes it waits for a VM that has lost its node, too.
 #pragma once
 
 #include <cstdint>
@@ -17,6 +17,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -49,6 +50,10 @@ class start_order {
         false;  // at begin(), the VM was on this node and past the scheduled phase
   };
 
+  /// What only a VM's node or a failover can change: its node, process id and phase.
+  using run = std::tuple<std::uint64_t, std::int64_t, int>;
+
+  [[nodiscard]] static run run_of(const pb::Vm& vm);
   [[nodiscard]] std::string awaited_by(const state::machine& m, const pb::Vm& vm,
                                        bool distrusts_running) const;
   void refresh(const state::machine& m, std::vector<vm_id>& changed);
@@ -56,10 +61,10 @@ class start_order {
   const node_id self_;
   std::map<vm_id, waiter> waiters_;                        // local VMs that have `after`
   std::set<std::pair<std::string, std::string>> awaited_;  // tenant and name of each awaited VM
-  log_index begun_at_;
   std::uint64_t distrust_ticks_ = 0;  // remaining ticks in which "running" is distrusted
   std::uint64_t power_on_ticks_ = 0;  // remaining ticks in which other hosts may still come up
-  std::set<vm_id> updated_;           // awaited VMs that were updated during that time
+  std::map<vm_id, run> first_seen_;   // of the awaited VMs, while "running" is distrusted
+  std::set<vm_id> updated_;           // those whose run has changed since
   bool needs_refresh_ = false;        // some `waits_for` values may be out of date
 };
 

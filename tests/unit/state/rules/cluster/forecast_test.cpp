@@ -565,6 +565,27 @@ TEST_F(start_ordering, after_a_power_cut_waits_for_a_new_report_that_the_depende
   EXPECT_EQ(when_db_is(pb::PHASE_RUNNING), "");
 }
 
+TEST_F(start_ordering, after_a_power_cut_a_changed_setting_is_no_report) {
+  for (const auto* name : {"db", "web"}) c.run_in_sync(name);
+  EXPECT_EQ(initially_waits_for(), "db");
+  ASSERT_EQ(c.run_text("vm_set { name: 'db' spec { priority: 7 } fields: " +
+                       std::to_string(pb::VmSpec::kPriorityFieldNumber) + " }")
+                .message(),
+            "");
+  EXPECT_EQ(on_updates_of(c.vm("db").id()), "-");
+}
+
+TEST_F(start_ordering, after_a_power_cut_waits_for_a_dependency_that_was_stalled) {
+  for (const auto* name : {"db", "web"}) c.run_in_sync(name);
+  auto stalled = c.vm_report_for("db", pb::PHASE_PAUSED);
+  stalled.mutable_why()->set_code(pb::Why::SAID);
+  stalled.mutable_why()->set_said("its drive is full");
+  ASSERT_EQ(c.report(2, stalled).message(), "");
+  EXPECT_EQ(initially_waits_for(), "db");
+  EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "-");
+  EXPECT_EQ(when_db_is(pb::PHASE_RUNNING), "");
+}
+
 TEST_F(start_ordering, trusts_the_state_once_a_dead_node_would_have_been_marked_down) {
   for (const auto* name : {"db", "web"}) c.run_in_sync(name);
   EXPECT_EQ(initially_waits_for(), "db");
