@@ -673,13 +673,6 @@ void state_reader::answer_image_query(const origin& from, const pb::Query& q,
   post(to_.images, local_query{from, with_own_memory(frame)});
 }
 
-void state_reader::answer_store_query(const origin& from, const pb::Query& q,
-                                      const frame_ptr& /*frame*/) {
-  auto a = answer_store_request(machine_, info_, to_, q);
-  complete_header(a);
-  answer(from, a);
-}
-
 void state_reader::expire(std::uint64_t now_ns) {
   std::erase_if(digests_, [&](const waiting_digest& w) { return w.from.is_late(now_ns); });
   reads_.expire(now_ns);

@@ -74,6 +74,15 @@ class Coverage(ModelledVm):
                 self.assert_content(file, self.model, f"the restored disk {name}")
         self.assertEqual([c["vm"] for c in self.nodes.ok("policy", "show", "nightly")["covers"]], ["blank"])
 
+    @full
+    def test_each_node_lists_backups_under_a_name_that_was_just_given(self):
+        self.start_on("ext4", 3, 4)
+        self.nodes.ok(*self.policy("--cluster-state", "off"))
+        taken, name = [self.back_up(self.nodes)["taken_ms"]], "web"
+        for number in range(6):
+            self.nodes.ok("vm", "rename", name, name := f"web{number}")
+            self.assertEqual(self.taken(self.nodes[number % 3], name), taken)
+
     def test_the_backups_of_a_renamed_vm_stay_its_own_and_expire(self):
         cluster = self.stopped()
         cluster.ok(*self.policy("--cluster-state", "off", "--keep", "2"))
