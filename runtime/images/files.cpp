@@ -35,7 +35,7 @@ constexpr std::size_t hash_bytes = sha256::bytes;
 constexpr timespec unaltered_time{.tv_sec = 1'000'000'000, .tv_nsec = 0};
 
 std::uint64_t reserve_of(const struct statvfs& info) {
-  return std::min<std::uint64_t>(limits::GiB, info.f_blocks * info.f_frsize / 20);
+  return disks::reserve_of(info.f_blocks * info.f_frsize);
 }
 
 error cancelled() { return make_error(errc::unavailable, "the node is stopping", "try again"); }

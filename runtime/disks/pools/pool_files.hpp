@@ -19,6 +19,7 @@
 // stated otherwise, errors are as from system_error.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <tl/expected.hpp>
@@ -114,6 +115,11 @@ void detach_pool(const std::string& data_dir, const std::string& pool);
                                                        const std::string& pool,
                                                        const std::string& directory,
                                                        const std::string& disk);
+
+/// Returns the space that images and restores leave free in a file system of that size.
+[[nodiscard]] constexpr std::uint64_t reserve_of(std::uint64_t total_bytes) noexcept {
+  return std::min(std::uint64_t{1} << 30U, total_bytes / 20);
+}
 
 struct file_system {
   std::string type;  // such as "xfs"

@@ -71,6 +71,7 @@ bool is_as_recorded(const pb::Pool& now, const pb::Pool& recorded, std::uint64_t
       now.has_failed() != recorded.has_failed() ||
       now.is_about_to_fill() != recorded.is_about_to_fill() ||
       !is_close_to(now.used_bytes(), recorded.used_bytes(), 1) ||
+      !is_close_to(now.usable_bytes(), recorded.usable_bytes(), now.name().empty() ? 5 : 2) ||
       !std::ranges::equal(now.found(), recorded.found(), {}, &pb::FoundDisk::SerializeAsString,
                           &pb::FoundDisk::SerializeAsString))
     return false;
@@ -333,6 +334,8 @@ pb::Pool pool_manager::check(cluster_id cluster, const pb::Pool& recorded, const
   const auto limit = out.is_filling() ? recovered_free_percent : filling_free_percent;
   out.set_is_filling(system->free_bytes < system->total_bytes / 100 * limit);
   out.set_is_about_to_fill(system->is_about_to_fill());
+  out.set_usable_bytes(system->free_bytes -
+                       std::min(system->free_bytes, reserve_of(system->total_bytes)));
   out.set_shares_file_system(!out.name().empty() &&
                              std::ranges::count(devices, system->device) != 0);
   devices.push_back(system->device);

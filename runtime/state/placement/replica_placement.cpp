@@ -572,7 +572,9 @@ bool begin_replica_move(const inventory& in, pb::Vm& vm, node_id from, node_id t
 }
 
 bool has_settled_replicas(const inventory& in, const pb::Vm& vm) {
-  return is_replicated(vm) && vm.move_to() == 0 && can_resync(in, vm) &&
+  const bool is_only_stored =
+      in.level >= workflows_level && vm.node() == 0 && can_be_replicated(vm);
+  return (is_replicated(vm) || is_only_stored) && vm.move_to() == 0 && can_resync(in, vm) &&
          std::cmp_equal(vm.disks(0).copies_size(), configured_replicas(vm)) &&
          std::ranges::all_of(vm.disks(0).copies(), [&](const auto& c) {
            return usability_of(in, vm, node_id{c.node()}) == pb::Disk::USABLE && !c.leaving();

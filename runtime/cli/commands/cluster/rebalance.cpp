@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "messages/domain/levels.hpp"
+#include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -98,6 +99,14 @@ std::string rebalance_text(const command_result& r, const invocation& inv,
   if (plan.at_risk_before() + plan.at_risk_after() != 0)
     out += "VMs that fit nowhere if their node fails: " +
            before_and_after(plan.at_risk_before(), plan.at_risk_after(), "\n");
+  if (!plan.blocked().empty()) {
+    name_list names;
+    for (const auto& m : plan.blocked()) names.add(printable(shown_name(m.tenant(), m.name())));
+    out += "the nodes stay uneven, because " + std::to_string(plan.blocked_count()) +
+           (plan.blocked_count() == 1 ? " VM" : " VMs") + " cannot migrate live (" + names.text() +
+           "); `vm migrate NAME --to " + inv.names().of(plan.blocked(0).to()) +
+           "` also moves a VM that is stopped or has to restart\n";
+  }
   if (moves.empty()) return out + "no live migration or replica move would help\n";
   if (plan.truncated()) out += "further moves would help; run the command again afterwards\n";
   return out + (plan.is_applied() ? "all moves are complete\n"
@@ -123,6 +132,7 @@ json rebalance_json(const command_result& r, const invocation* /*inv*/) {
   }));
   out["at_risk_before"] = plan.at_risk_before();
   out["at_risk_after"] = plan.at_risk_after();
+  out["blocked"] = plan.blocked_count();
   out["truncated"] = plan.truncated();
   out["applied"] = plan.is_applied();
   return out;

@@ -1,6 +1,7 @@
 // See restore_trial.hpp.
 #include "runtime/cli/commands/data/restore_trial.hpp"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -46,9 +47,12 @@ restore_trial::restore_trial(pb::BackupFetch wanted, const chosen_backup& from)
 }
 
 tl::expected<pb::Command, error> restore_trial::command() const {
-  return command_.map([](const pb::BackupReturn& restore) {
+  return command_.map([this](const pb::BackupReturn& restore) {
     pb::Command out;
     (*out.mutable_backup_return() = restore).set_adopts(true);
+    auto& files = *out.mutable_backup_return()->mutable_image()->mutable_files();
+    for (int i = 0; const auto& file : manifest_.files)
+      files[i++].set_used_bytes(wanted_.has_copy() ? 0 : std::min(file.bytes, file.disk_bytes));
     return out;
   });
 }

@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <utility>
 #include <vector>
@@ -249,7 +250,10 @@ class rebalance_listing final : public listing {
     tree_.for_each_from(next_id_, [&](const vm_item& i) {
       next_id_ = i.id;
       if (++seen > units_per_step) return false;
-      if (i.vm->node() == 0 || i.vm->desired() == pb::DESIRED_DELETED) return true;
+      // A VM that was imported or restored has only replicas until its first start.
+      if (i.vm->desired() == pb::DESIRED_DELETED ||
+          (i.vm->node() == 0 && i.vm->desired() != pb::DESIRED_STOPPED))
+        return true;
       vms_.push_back({i.vm, model_.footprint_of(*i.vm)});
       model_.add_failover(vms_.back().uses);
       return true;
@@ -310,6 +314,9 @@ class rebalance_listing final : public listing {
     const bool is_possible =
         migrates ? can_rebalance_vm(in, *one.vm, to)
                  : has_settled_replicas(in, *one.vm) && suits_replica(in, *one.vm, to);
+    if (migrates && node_binding_text(*one.vm, in.level).empty() && one.vm->move_to() == 0 &&
+        !can_migrate_live(in, *one.vm, to) && fits(in, one.vm->spec(), to))
+      blocked_.try_emplace(next_vm_, to);
     if (is_possible && count_replica_zones(in, after) >= count_replica_zones(in, one.uses))
       best_ = candidate{next_vm_, from, to, score};
   }
@@ -318,6 +325,7 @@ class rebalance_listing final : public listing {
     stage_ = stage::search;
     next_vm_ = 0;
     best_.reset();
+    blocked_.clear();
     sources_.clear();
     targets_.clear();
     using enum load_model::measure;
@@ -328,6 +336,7 @@ class rebalance_listing final : public listing {
   void end_round() {
     if (!best_ || plan_.moves_size() == moves_max_) {
       plan_.set_truncated(best_.has_value());
+      if (!best_) list_blocked();
       stage_ = stage::risk_after;
       return;
     }
@@ -351,6 +360,18 @@ class rebalance_listing final : public listing {
     model_.replace(one.uses, uses);
     one = {std::make_shared<const pb::Vm>(std::move(vm)), std::move(uses), true};
     begin_round();
+  }
+
+  void list_blocked() {
+    constexpr int listed_max = 10;
+    plan_.set_blocked_count(blocked_.size());
+    for (const auto& [vm, to] : blocked_ | std::views::take(listed_max)) {
+      auto& move = *plan_.add_blocked();
+      move.set_tenant(vms_[vm].vm->spec().tenant());
+      move.set_name(vms_[vm].vm->spec().name());
+      move.set_from(vms_[vm].uses.node.value());
+      move.set_to(to.value());
+    }
   }
 
   bool finish() {
@@ -386,6 +407,7 @@ class rebalance_listing final : public listing {
   std::set<node_id> sources_;
   std::set<node_id> targets_;
   std::optional<candidate> best_;
+  std::map<std::size_t, node_id> blocked_;  // by VM: where only a cold migration could take it
   std::uint64_t at_risk_before_ = 0;
   std::uint64_t at_risk_after_ = 0;
   pb::RebalancePlan plan_;

@@ -1,5 +1,5 @@
 // The plan of `cluster rebalance`: a few live migrations and replica moves that even out the nodes.
-// It is only a query; the client carries out the moves.
+// It is only a query; a workflow carries out the moves.
 //
 // The search is greedy. In each round it tries the VMs of the most loaded nodes, and takes the move
 // that lowers this cost the most, summed over all nodes:

@@ -14,6 +14,7 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/state/core/history.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/replica_gate.hpp"
@@ -24,6 +25,7 @@
 #include "runtime/state/rules/access/quotas.hpp"
 #include "runtime/state/rules/cluster/revisions.hpp"
 #include "runtime/state/rules/cluster/saved_state.hpp"
+#include "runtime/state/rules/cluster/simulated_nodes.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/disks.hpp"
@@ -94,6 +96,13 @@ class file_adoption : command_context {
   bool delete_old_disks();
   [[nodiscard]] node_id node_at_work() const;
   [[nodiscard]] std::vector<std::uint64_t> nodes_with_old_disks() const;
+  [[nodiscard]] std::map<std::string, std::uint64_t> bytes_by_pool() const;
+  [[nodiscard]] bool has_free_space(const pb::Node& node) const;
+  [[nodiscard]] inventory nodes_with_free_space() const;
+  void use_free_space();
+  [[nodiscard]] bool may_join_soft_members(node_id node) const;
+  [[nodiscard]] node_id node_with_soft_members(const inventory& in) const;
+  bool choose_any_node();
   bool choose_node();
   bool reject_for_room();
   bool give_files();
@@ -175,7 +184,7 @@ bool file_adoption::prepare_new() {
   const bool must_fit = is_dry_run() || (request_.only_check() && request_.nodes().empty());
   if (!must_fit || !should_start_) return true;
   return plan(nodes(), vm_.spec(), {.listed_max = 1, .rejected_max = 0}).node() != 0 ||
-         reject_for_room();
+         node_with_soft_members(nodes()) || reject_for_room();
 }
 
 bool file_adoption::prepare_former() {
@@ -345,6 +354,95 @@ bool file_adoption::reject_for_room() {
   return false;
 }
 
+/// Returns the space that the files take in a dry run, which is less than the disks' sizes.
+std::map<std::string, std::uint64_t> file_adoption::bytes_by_pool() const {
+  std::map<std::string, std::uint64_t> out;
+  for (const auto& [place, file] : files_)
+    if (file != nullptr && file->used_bytes() != 0 && is_dry_run() &&
+        level() >= restore_placement_level)
+      out[vm_.disks(place).pool()] += std::min(file->used_bytes(), file->disk_bytes());
+  return out;
+}
+
+/// Returns false if the download would stop at the reserve of a pool.
+bool file_adoption::has_free_space(const pb::Node& node) const {
+  return std::ranges::all_of(bytes_by_pool(), [&](const auto& needed) {
+    const auto* pool = pool_on(node, needed.first);
+    return pool == nullptr || !pool->has_usable_bytes() || needed.second <= pool->usable_bytes();
+  });
+}
+
+/// Returns the nodes, of which those without free space accept nothing.
+inventory file_adoption::nodes_with_free_space() const {
+  if (bytes_by_pool().empty()) return nodes();
+  simulated_nodes out{nodes()};
+  const auto busy = node_at_work();  // its download has taken a part of the space already
+  nodes().nodes.for_each([&](const node_usage& n) {
+    if (n.id != busy && !has_free_space(*n.info)) out.drain(n.id);
+  });
+  return out.nodes();
+}
+
+/// Leaves less for the next restore of the same dry run.
+void file_adoption::use_free_space() {
+  for (const auto& [name, bytes] : bytes_by_pool())
+    for (const auto& replica : vm_.disks(0).copies()) {
+      pb::Node node = *vms_and_nodes.node(node_id{replica.node()});
+      for (auto& pool : *node.mutable_pools())
+        if (pool.name() == name && pool.has_usable_bytes())
+          pool.set_usable_bytes(pool.usable_bytes() - std::min(pool.usable_bytes(), bytes));
+      vms_and_nodes.put_node(std::move(node));
+    }
+}
+
+/// Soft members of an anti-affinity group may share a strict one's node. That they were restored
+/// first, because its restore had failed, must not keep it from running.
+bool file_adoption::may_join_soft_members(node_id node) const {
+  const auto& own = vm_.spec().placement();
+  if (level() < restore_placement_level || own.soft() || own.anti_affinity_group().empty())
+    return false;
+  const auto soft = std::ranges::count_if(vms_and_nodes.vms_on(node), [&](vm_id id) {
+    const auto other = vms_and_nodes.vm(id);
+    return other->spec().tenant() == vm_.spec().tenant() && other->spec().placement().soft() &&
+           other->spec().placement().anti_affinity_group() == own.anti_affinity_group();
+  });
+  const auto stored = vms_and_nodes.vm(vm_id{vm_.id()});
+  const auto others =
+      nodes().group_count(group_name(vm_.spec().tenant(), own.anti_affinity_group()), node) -
+      (stored && reserved_node_of(*stored) == node ? 1U : 0U);
+  return soft != 0 && others - soft < std::max(own.max_per_node(), 1U);
+}
+
+node_id file_adoption::node_with_soft_members(const inventory& in) const {
+  auto lenient = vm_.spec();
+  lenient.mutable_placement()->set_soft(true);
+  node_id out;
+  in.nodes.for_each([&](const node_usage& n) {
+    if (!out && may_join_soft_members(n.id) && fits(in, lenient, n.id)) out = n.id;
+  });
+  return out;
+}
+
+bool file_adoption::choose_any_node() {
+  const auto busy = node_at_work();
+  const node_id first{replica_nodes_.empty() ? 0 : replica_nodes_.front()};
+  const auto in = nodes_with_free_space();
+  node_ = node_for_first_replica(in, vm_, busy ? busy : first);
+  if (const auto shared = node_ && should_start_ && !fits(in, vm_.spec(), node_)
+                              ? node_with_soft_members(in)
+                              : node_id{})
+    node_ = shared;
+  if (node_) return true;
+  if (!node_for_first_replica(nodes(), vm_, {})) return reject_for_room();
+  name_list needed;
+  for (const auto& [pool, bytes] : bytes_by_pool())
+    needed.add(format_size(bytes) + " in pool " + quote(shown_pool(pool)));
+  return reject(errc::unplaceable,
+                "no node has " + needed.text() + " free for " + quote(wanted_.name()) +
+                    ", beside the reserve of 5 % (at most 1 GiB)",
+                "make room, or choose another pool with --pool");
+}
+
 bool file_adoption::choose_node() {
   if (const auto& left = vm_.disks(0).copies(); !left.empty()) {  // other disks have survived there
     if (is_dry_run()) node_ = node_id{left[0].node()};
@@ -360,7 +458,9 @@ bool file_adoption::choose_node() {
   const bool stays = replaced_ && !request_.replace().accept_loss() && !overrides_pool();
   if (is_dry_run() && request_.has_copy()) {
     node_ = node_id{request_.copy().node()};
-  } else if (const auto near = nodes_with_old_disks(); is_dry_run() && !near.empty()) {
+  } else if (auto near = nodes_with_old_disks(); is_dry_run() && !near.empty()) {
+    std::ranges::stable_partition(
+        near, [&](auto node) { return has_free_space(*vms_and_nodes.node(node_id{node})); });
     const auto found = std::ranges::find_if(near, [&](auto node) {
       return stays || has_room_for_replica(nodes(), vm_, node_id{node});
     });
@@ -370,10 +470,7 @@ bool file_adoption::choose_node() {
                                quote(shown_pool(vm_.disks(0).pool())),
                            "restore it without --pool, and then see `help disk move`");
   } else if (is_dry_run()) {
-    const auto busy = node_at_work();
-    const node_id first{replica_nodes_.empty() ? 0 : replica_nodes_.front()};
-    node_ = node_for_first_replica(nodes(), vm_, busy ? busy : first);
-    return node_ || reject_for_room();
+    return choose_any_node();
   }
   if (stays && is_in_sync_on(*replaced_, node_)) return true;
   if (stays && request_.has_copy())
@@ -432,7 +529,8 @@ void file_adoption::add_other_replicas() {
     more.set_add(node);
     (void)place_replica(vm_, more, time_ms, nodes());
   }
-  add_replicas(nodes(), vm_, time_ms);
+  add_replicas(nodes_with_free_space(), vm_, time_ms);
+  use_free_space();
 }
 
 void file_adoption::store_vm() {
@@ -458,7 +556,17 @@ void file_adoption::start_vm() {
   start.set_tenant(vm_.spec().tenant());
   start.set_name(vm_.spec().name());
   start.set_action(pb::VM_START);
-  const auto started = apply_nested_command(*this, c);
+  auto started = apply_nested_command(*this, c);
+  if (started.error() != 0 && may_join_soft_members(node_)) {
+    const auto set_soft = [this](bool is_soft) {
+      auto next = *vms_and_nodes.vm(vm_id{vm_.id()});
+      next.mutable_spec()->mutable_placement()->set_soft(is_soft);
+      vms_and_nodes.put_vm(std::move(next));
+    };
+    set_soft(true);
+    started = apply_nested_command(*this, c);
+    set_soft(false);
+  }
   if (started.error() == 0) return;
   answer_.add_warnings("it cannot start yet: " +
                        (started.hint().empty() ? started.message() : started.hint()));

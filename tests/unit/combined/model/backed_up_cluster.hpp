@@ -73,6 +73,7 @@ class backed_up_cluster : public applied_stacks {
       m.services = policies.services_of(vm);
       for (const auto& disk : vm.disks()) {
         m.files.push_back({.disk = disk.name(), .disk_bytes = disk.bytes()});
+        for (auto& file : m.files) file.bytes = file_bytes;
         one.contents[disk.name()] = files_[disk.id()] = "content " + next_id();
       }
       if (writes_old_manifests) {
@@ -196,6 +197,7 @@ class backed_up_cluster : public applied_stacks {
 
   std::vector<std::uint64_t> nodes{1, 2, 3};
   std::map<std::string, std::uint64_t> pool_bytes{{"", 100 * GiB}, {"word", 100 * GiB}};
+  std::uint64_t file_bytes = 0;       // the data in each disk
   bool writes_old_manifests = false;  // as 0.9.0 did
   int restores = 0;
   int restores_left = -1;  // the later ones fail

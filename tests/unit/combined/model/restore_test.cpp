@@ -69,6 +69,50 @@ TEST_F(restored_cluster,
   EXPECT_THAT(in_sync_nodes(disk("copy")), ::testing::ElementsAre(2, 3));
 }
 
+TEST_F(restored_cluster, only_pools_that_keep_their_reserve_get_the_files) {
+  const auto set_usable = [this](std::uint64_t node, std::uint64_t bytes) {
+    pb::NodePools what;
+    (*what.add_pools() = *pool_on(f.node(node), "word")).set_usable_bytes(bytes);
+    report(node, std::move(what));
+  };
+  file_bytes = GiB;
+  back_up();
+  for (const std::uint64_t full : {1, 2, 3}) {
+    for (const std::uint64_t node : {1, 2, 3}) set_usable(node, node == full ? GiB - 1 : GiB);
+    const auto name = "copy" + std::to_string(full);
+    run("backup restore --vm db --as " + name);
+    EXPECT_THAT(in_sync_nodes(disk(name)),
+                ::testing::AllOf(::testing::SizeIs(2), Not(::testing::Contains(full))));
+  }
+  for (const std::uint64_t node : {1, 2, 3}) set_usable(node, GiB - 1);
+  EXPECT_THAT(run("backup restore --vm db --as last"), HasSubstr("1G in pool 'word' free"));
+  EXPECT_EQ(restores, 3);
+}
+
+TEST_F(restored_cluster, a_rebalance_moves_vms_that_have_never_run) {
+  do_all({"vm create big --disk 10G", "vm create single --disk 10G --replicas 1"});
+  back_up();
+  do_all({"vm delete big --now", "vm delete single --now", "node cordon 3"});
+  for (const std::string vm : {"big", "single"})
+    for (const auto* suffix : {"1", "2", "3"})
+      run("backup restore --stopped --vm " + vm + " --as " + vm + suffix);
+  do_all({"node uncordon 3"});
+  const auto plan = f.ask(state::testing::from_text<pb::Query>("rebalance_plan: 20")).rebalance();
+  EXPECT_GE(plan.nodes(2).disk_after(), plan.nodes(2).disk_before() + 10) << plan.DebugString();
+  for (const auto& move : plan.moves()) {
+    if (!move.is_replica()) continue;
+    pb::Command c;
+    c.mutable_replica_move()->set_name(move.name());
+    c.mutable_replica_move()->set_from(move.from());
+    c.mutable_replica_move()->set_to(move.to());
+    EXPECT_EQ(f.run(c).message(), "") << move.name();
+    come_to_rest();
+    EXPECT_THAT(
+        in_sync_nodes(disk(move.name())),
+        ::testing::AllOf(::testing::Contains(move.to()), Not(::testing::Contains(move.from()))));
+  }
+}
+
 TEST_F(restored_cluster, a_quota_for_a_pool_counts_the_attached_disks) {
   do_all({"quota set default --pool word=3G"});
   EXPECT_THAT(run("backup restore --vm db --as copy"), HasSubstr("quota"));
@@ -185,6 +229,19 @@ TEST_F(restored_cluster, soft_members_of_a_group_leave_the_strict_ones_a_node) {
   run(restore_site);
   for (const auto* name : {"strict1", "strict2", "a", "b", "c"})
     EXPECT_EQ(f.vm(name).phase(), pb::PHASE_RUNNING) << name;
+}
+
+TEST_F(restored_cluster, a_strict_member_that_returns_last_joins_soft_ones_but_no_strict_one) {
+  const std::string member = " --anti-affinity group --replicas 1 --disk 1G";
+  for (const std::string name : {"s1", "s2", "s3"}) do_all({"vm create " + name + member});
+  back_up();
+  const auto node = f.vm("s3").node();
+  do_all({"vm delete s3 --now", "vm create soft --soft" + member});
+  ASSERT_EQ(f.vm("soft").node(), node);
+  run("backup restore --vm s3");
+  EXPECT_EQ(f.vm("s3").node(), node);
+  EXPECT_FALSE(f.vm("s3").spec().placement().soft());
+  EXPECT_THAT(run("backup restore --vm s3 --as s4"), HasSubstr("anti-affinity"));
 }
 
 TEST_F(restored_cluster, a_vm_without_an_address_on_a_lan_keeps_its_settings_and_gets_none) {

@@ -81,6 +81,7 @@ TEST_F(uneven_hosts, vms_that_would_restart_or_are_pinned_stay) {
   create_many(3, 1, "memory_bytes: 1073741824 placement { node: 1 }");
   const auto planned = plan();
   for (const auto& move : planned.moves()) EXPECT_TRUE(move.is_replica()) << move.name();
+  EXPECT_EQ(planned.blocked_count(), 3U) << "a pinned VM is where its owner wants it";
 }
 
 TEST_F(uneven_hosts, a_vm_does_not_migrate_to_a_node_that_has_a_vm_of_its_group) {
