@@ -42,7 +42,7 @@ std::string advice_step_text(const pb::Advice::Step& step, const namer& names) {
     case pb::Advice::CHECK_LINK:
       return "check the cable and the switch port of " + node;
     case pb::Advice::JOIN_NODE:
-      return "run `blixard join` with that token on the host of " + node;
+      return "let the host of " + node + " join again with its data directory (`blixard join`)";
     case pb::Advice_Action_Advice_Action_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::Advice_Action_Advice_Action_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;

@@ -15,6 +15,7 @@ std::vector<event> steps_of(world& w, const pb::Advice& advice, bool hosts_retur
   for (const auto& step : advice.steps()) {
     const node_id node{step.node()};
     if (step.action() == pb::Advice::MOUNT_POOL ||  // no drive that has left comes back
+        step.action() == pb::Advice::JOIN_NODE ||
         (step.action() == pb::Advice::START_NODE &&
          (!hosts_return || w.at(node).is_up || w.sm.node(node)->removed())))
       return {};

@@ -93,7 +93,8 @@ void renew_disk(const command_context& w, pb::Disk& disk) {
 void keep_given_up_file(const command_context& w, const pb::Vm& vm, const pb::Disk& disk,
                         const pb::Disk::Copy& c, bool keeps_id) {
   pb::Node node = *w.vms_and_nodes.node(node_id{c.node()});
-  if (!keeps_id) {
+  // A removed node cannot be told to rename the file, so its record has to remember that.
+  if (!keeps_id || (node.removed() && w.level() >= workflows_level)) {
     auto& ids = *node.mutable_survey()->mutable_given_up();
     if (ids.size() >= given_up_disks_max) ids.erase(ids.begin());
     *ids.Add() = disk.id();

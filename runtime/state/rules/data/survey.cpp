@@ -19,6 +19,7 @@
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
 #include "runtime/state/rules/cluster/recovery.hpp"
@@ -34,6 +35,7 @@ using held_file = pb::HeldDisk;
 constexpr int held_files_max = 16;       // per disk; the oldest give way
 constexpr int diverged_files_max = 256;  // per listing; the next one finds the others
 constexpr int reason_nodes_max = 8;
+constexpr std::string_view old_replica_mark = "\x01old";  // the end of its new id
 
 // ---------------------------------------------------------------- comparing files
 
@@ -169,6 +171,17 @@ void keep_diverged(const command_context& w, pb::Node& node, held_file file,
                make_reason(reason::FILE_DIVERGED, {node.id()}, {uuid_text(file.new_id())}));
     *all.Add() = std::move(file);
   }
+}
+
+/// Returns true if the file is a replica that was dropped while its node could not be told, as that
+/// of a removed node is. Other replicas had all its writes, unless it was given up.
+bool is_old_replica(const command_context& w, const pb::Node& node, const pb::Disk& disk,
+                    const pb::KeptFiles& files) {
+  return w.level() >= workflows_level && !disk.has_origin() && !files.found().is_foreign() &&
+         !std::ranges::contains(node.survey().given_up(), disk.id()) &&
+         std::ranges::any_of(disk.copies(), [&](const pb::Disk::Copy& c) {
+           return usability_of(w.vms_and_nodes.inventory(), disk, c) == pb::Disk::USABLE;
+         });
 }
 
 /// Makes the disk what `file` is. Without a file, it starts empty, or from its image.
@@ -484,10 +497,15 @@ void rename_unknown_copies(const command_context& w, pb::Node& node) {
     if (disk != nullptr && !disk->format().empty() && !disk->has_survey() &&
         !(disk->has_origin() && files.found().is_foreign()) &&
         replica_on(disk->copies(), node_id{node.id()}) == nullptr &&
-        !awaits_removal(node, files.id()) && !awaits_new_id(node, files.id()))
-      request_new_id(w, node, files.id());
+        !awaits_removal(node, files.id()) && !awaits_new_id(node, files.id()) &&
+        !request_new_id(w, node, files.id()).empty() && is_old_replica(w, node, *disk, files)) {
+      auto& id = *node.mutable_survey()->mutable_diverged()->rbegin()->mutable_new_id();
+      id.replace(uuid_bytes - old_replica_mark.size(), old_replica_mark.size(), old_replica_mark);
+    }
   }
 }
+
+bool is_id_of_old_replica(std::string_view id) noexcept { return id.ends_with(old_replica_mark); }
 
 void request_all_listings(const command_context& w) {
   std::vector<pb::Node> all;

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/inventory.hpp"
@@ -34,6 +35,9 @@ std::string request_new_id(const command_context& w, pb::Node& node, const std::
 /// Does that for the node's leftovers that have the id of a living disk, such as those that
 /// --accept-loss has kept below rescue_level.
 void rename_unknown_copies(const command_context& w, pb::Node& node);
+/// Returns true if rename_unknown_copies() gave this id to a file that has no write which its disk
+/// lacks. The file is kept, but is no problem.
+[[nodiscard]] bool is_id_of_old_replica(std::string_view id) noexcept;
 /// Returns the VM's or detached disk with that id, or null. It is valid until that changes.
 [[nodiscard]] const pb::Disk* living_disk(const fleet& all, const std::string& id);
 /// Asks all nodes that have not left.

@@ -1,6 +1,7 @@
 // Finds lost disks and kept copies, and the advice that leads from a problem with a disk to a
 // running VM (problems.hpp). Advice that loses nothing comes first.
 #include <algorithm>
+#include <iterator>
 #include <string>
 #include <utility>
 
@@ -93,6 +94,22 @@ advice_list problem_search::ways_back(const pb::Vm& vm, bool only_in_sync) const
   return out;
 }
 
+/// A removed node's replica counts again when its host joins under the same id.
+advice_list problem_search::ways_to_rejoin(const pb::Vm& vm) const {
+  advice_list out;
+  for (const auto& c : vm.disks(0).copies()) {
+    const auto* n = nodes_.find(node_id{c.node()});
+    if (n == nullptr || !n->info->removed() || n->info->is_gone() || !holds_the_data(c) ||
+        is_surveyed(vm))
+      continue;
+    const auto invite = run_step({"node", "invite", "--id", std::to_string(c.node())});
+    const auto join = manual_step(pb::Advice::JOIN_NODE, c.node());
+    out.push_back(advice_of(in_.known.has_tls ? advice_steps{invite, join} : advice_steps{join},
+                            "if the removed host still has its disks"));
+  }
+  return out;
+}
+
 advice_list problem_search::pool_advice(const pb::Node& node, const pb::Pool& pool) const {
   const auto mount = manual_step(pb::Advice::MOUNT_POOL, node.id(), shown_pool(pool.name()));
   if (pool.name().empty()) return {advice_of({mount})};
@@ -140,6 +157,7 @@ advice_list problem_search::rescue_advice(const pb::Vm& vm, const subject& about
                                           const rescue_plan& plan) {
   const auto name = about.text();
   auto out = ways_back(vm, !plan.loses_data() && !is_surveyed(vm));
+  std::ranges::move(ways_to_rejoin(vm), std::back_inserter(out));
   if (vm.phase() == pb::PHASE_FAILED)
     for (auto& way : out) *way.add_steps() = run_step({"vm", "start", name});
   const auto accept = followed_by(before_rescue(vm, about, plan, false),
@@ -229,6 +247,7 @@ void problem_search::check_loss(const pb::Vm& vm, const subject& about) {
     return;
   }
   auto ways = ways_back(vm, false);
+  std::ranges::move(ways_to_rejoin(vm), std::back_inserter(ways));
   if (const auto helper = subject{about.tenant, derived_name(about.name, "rescue")}.text();
       plan.node)
     ways.push_back(lossy_advice_of({run_step({"vm", "create", helper, "--stopped"}),
@@ -267,7 +286,9 @@ void problem_search::check_kept_copies() {
   in_.disks.items().for_each([&](const disk_table::item& i) { account_for(i.message->disk()); });
   const bool was_recovered = has_had_survey(nodes_);
   for (const auto& [id, one] : all)
-    if (given_up.contains(id) || (one.is_in_former_root ? was_recovered : one.file->is_foreign()))
+    if (given_up.contains(id) ||
+        (one.is_in_former_root ? was_recovered
+                               : one.file->is_foreign() && !is_id_of_old_replica(id)))
       report_kept_copy(one);
 }
 

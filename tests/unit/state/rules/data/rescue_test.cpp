@@ -3,6 +3,8 @@
 
 #include <gmock/gmock.h>
 
+#include <algorithm>
+
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/rules/cluster/problems.hpp"
 #include "tests/unit/state/named_disks.hpp"
@@ -16,7 +18,8 @@ using ::testing::HasSubstr;
 /// The stopped VM "db" and its disk "data" are in sync on `own`, and out of date on `other`.
 struct rescues : testing::named_disks {
   void SetUp() override {
-    if (testing::tested_level() < rescue_level) GTEST_SKIP() << "requires a higher feature level";
+    if (testing::tested_level() < std::max(first_level, rescue_level))
+      GTEST_SKIP() << "requires a higher feature level";
     for (const std::uint64_t id : {1, 2, 3}) join_node(id, id * 100);
     execute("cluster_level { level: " + std::to_string(first_level) + " }");
     create_vm("db", testing::GiB, 'a', 2);
@@ -67,7 +70,7 @@ struct rescues : testing::named_disks {
     page.mutable_held(0)->set_has_data(true);
     ASSERT_EQ(f.run(c).message(), "");
   }
-  void report_leftover(const std::string& id) {
+  void report_leftover(const std::string& id, bool is_renamed = false) {
     pb::Command c;
     c.mutable_node_files()->set_node(own);
     c.mutable_node_files()->set_incarnation(record().incarnation());
@@ -76,6 +79,7 @@ struct rescues : testing::named_disks {
     *kept.mutable_found() =
         testing::from_text<pb::FoundDisk>("name: 'db' tenant: 'default' bytes: 9");
     kept.mutable_found()->set_id(id);
+    kept.mutable_found()->set_is_foreign(is_renamed);
     ASSERT_EQ(f.run(c).message(), "");
   }
   pb::Answer recover(const std::string& id) {
@@ -184,6 +188,73 @@ TEST_F(rescues, a_copy_in_the_directory_of_a_former_node_is_recovered_under_a_ne
   const auto renaming = f.sm.node(node_id{other})->survey().diverged(0);
   EXPECT_TRUE(renaming.is_in_former_root());
   EXPECT_EQ(renaming.new_id(), answer.disks().items(0).disk().id());
+}
+
+/// The node `own` has been removed while it was down.
+struct removed_replicas : rescues {
+  removed_replicas() { first_level = limits::level; }
+  void change_members(const std::string& op) {
+    auto entry = testing::from_text<pb::ConfChange>("changes { op: " + op +
+                                                    " node: " + std::to_string(own) + " }");
+    entry.set_context(
+        testing::from_text<pb::NodeAddress>("address: '127.0.0.1:1' node: " + std::to_string(own))
+            .SerializeAsString());
+    if (op == "CONF_REMOVE") entry.clear_context();
+    f.apply_bytes(entry.SerializeAsString(), entry_kind::conf);
+  }
+  void remove() {
+    f.node_down(own, own * 100);
+    change_members("CONF_REMOVE");
+  }
+  void rejoin() {
+    change_members("CONF_LEARNER");
+    join_node(own, own * 100);
+  }
+  /// Lets the node report its old file, rename it, and report it again.
+  void find_old_file() {
+    report_leftover(before.disks(0).id());
+    const auto new_id = record().survey().diverged(0).new_id();
+    list(new_id);
+    report_leftover(new_id, true);
+  }
+};
+
+TEST_F(removed_replicas, the_first_advice_is_to_join_again_which_brings_the_disk_back) {
+  remove();
+  const auto found = find_problems({f.sm.contents(), {.has_tls = true}});
+  const auto id = std::to_string(own);
+  EXPECT_THAT(
+      found.all.at("lost/default/db").fix(),
+      ::testing::StartsWith("if the removed host still has its disks, run `node invite --id " + id +
+                            "`, then let the host of node " + id + " join again"));
+  rejoin();
+  EXPECT_EQ(fix_of("disk.lost"), "");
+  EXPECT_EQ(act("db", pb::VM_START).vm().node(), own);
+}
+
+TEST_F(removed_replicas, a_file_that_was_given_up_is_a_problem_when_its_node_returns) {
+  remove();
+  ASSERT_EQ(accept_loss().message(), "");
+  rejoin();
+  find_old_file();
+  EXPECT_NE(fix_of("disk.copy_kept"), "");
+}
+
+TEST_F(removed_replicas, a_file_that_another_replica_has_replaced_is_kept_but_no_problem) {
+  run_in_sync("db");
+  stop("db");
+  remove();
+  const auto vm = f.vm("db");
+  ASSERT_EQ(
+      execute("copy_place { vm: " + std::to_string(vm.id()) + " drop: " + std::to_string(own) +
+              " generation: " + std::to_string(vm.copies_generation()) + " }")
+          .message(),
+      "");
+  rejoin();
+  find_old_file();
+  EXPECT_EQ(record().kept_size(), 1);
+  EXPECT_EQ(record().removals_size(), 0);
+  EXPECT_EQ(fix_of("disk.copy_kept"), "");
 }
 
 struct earlier_rescues : rescues {
