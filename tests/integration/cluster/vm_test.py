@@ -494,7 +494,7 @@ class Vms(Case):
         for way, is_copy in (
             (victim.kill, False),
             (victim.kill, True),
-            (lambda: cluster.ok("cluster", "remove", "2"), False),
+            (lambda: cluster.ok("cluster", "remove", "2", "--no-drain"), False),
         ):
             way()
             eventually("the node has exited", lambda: not victim.is_running())
