@@ -141,18 +141,18 @@ void cache::on_plan_result(const plan_result& found) {
 void cache::plan_create(const plan_command& command) {
   if (command.from.is_late(net::monotonic_ns())) return;
   auto c = std::make_shared<pb::Command>();
-  if (!parse(*c, command.frame->body()) || !(c->has_vm_create() || c->has_checked_drain())) {
+  const bool is_valid = parse(*c, command.frame->body());
+  if (is_valid && !c->has_vm_create() &&
+      state::add_voters(*inventory_, current_node_view(info_), *c))
+    return send(to_.raft,
+                proposals{{{command.from, command_frame(*c, command.frame->header(), encodes_)}}});
+  if (!is_valid || !c->has_vm_create()) {
     send(to_.router,
          answers{{{command.from, error_answer(command.from.request,
                                               make_error(errc::invalid_argument,
                                                          "this command does not support a dry run"),
                                               info_.self)}}});
     return;
-  }
-  if (c->has_checked_drain()) {
-    state::add_voters(*inventory_, current_node_view(info_), *c->mutable_checked_drain());
-    return send(to_.raft,
-                proposals{{{command.from, command_frame(*c, command.frame->header(), encodes_)}}});
   }
   c->mutable_vm_create()->clear_decision();  // never trust a decision from the client
   auto spec = c->vm_create().spec();

@@ -20,8 +20,9 @@ tl::expected<pb::Command, error> extract_command(const pb::Query& q, const std::
   pb::Command out;
   if (!parse(out, bytes))
     return tl::unexpected(make_error(errc::invalid_argument, "not a command"));
-  const auto kind =
-      out.has_vm_create() || out.has_checked_drain() ? frame_kind::planned : frame_kind::command;
+  const bool is_planned =
+      out.has_vm_create() || out.has_checked_drain() || out.has_workflow_start();
+  const auto kind = is_planned ? frame_kind::planned : frame_kind::command;
   const auto about = state::subject_of(kind, bytes);
   // Only nodes retire a node, or add images and restore VMs after a download. A dry run may
   // pretend.
@@ -64,9 +65,7 @@ std::optional<error> dry_runs::begin(const origin& from, const pb::Query& q,
     if (command->has_access_set() && !info_.tls)
       return make_error(errc::invalid_state, "a cluster without TLS has no users to grant roles to",
                         "`blixard init` sets up a cluster with TLS");
-    if (command->has_checked_drain())
-      state::add_voters(*machine.inventory(), current_node_view(info_),
-                        *command->mutable_checked_drain());
+    state::add_voters(*machine.inventory(), current_node_view(info_), *command);
     if (command->has_image_add()) command->mutable_image_add()->set_node(info_.self.value());
     if (command->has_backup_return())
       command->mutable_backup_return()->set_tried_on(info_.self.value());

@@ -74,7 +74,7 @@ std::string waits_text(const pb::Task& task) {
 tl::expected<request, error> workflow_request(pb::WorkflowStart what, const request_context& c) {
   pb::Command command;
   *command.mutable_workflow_start() = std::move(what);
-  auto out = build::propose(frame_kind::command, command, c);
+  auto out = build::propose(frame_kind::planned, command, c);
   if (out.body.size() <= limits::command_max_bytes) return out;
   return build::refuse("the task is too large for one command",
                        "restore a part at a time, with --tenant or --label", errc::too_large);

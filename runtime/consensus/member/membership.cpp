@@ -8,6 +8,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/faults/injected_recovery_bugs.hpp"
 #include "runtime/base/os/exit_code.hpp"
+#include "runtime/state/core/majority.hpp"
 
 namespace blixard::consensus {
 namespace {
@@ -145,24 +146,21 @@ std::optional<error> membership::check_remove(node_id id) const {
   if (!conf.contains(id))
     return make_error(errc::not_found, "node " + to_string(id) + " is not a member",
                       "see `cluster status`");
-  if (!conf.is_voter(id)) return std::nullopt;
-  if (conf.voters.size() == 1)
-    return make_error(errc::invalid_state, "the last voter cannot be removed");
-  // A recovering node cannot vote yet, so it does not count.
   const auto peers = ctx_.core.status().peers;
-  const auto is_intact = [&](node_id v) {
+  state::voter_list all;
+  for (const auto v : conf.voters) {
     const auto p = std::ranges::find(peers, v, &raft::peer_status::id);
-    return p == peers.end() || !p->recovering;
-  };
-  const auto available = std::ranges::count_if(
-      conf.voters, [&](node_id v) { return v != id && is_present(v) && is_intact(v); });
-  const auto left = static_cast<std::ptrdiff_t>(conf.voters.size()) - 1;
-  if (available > left / 2) return std::nullopt;
-  return make_error(errc::invalid_state,
-                    "without node " + to_string(id) + " only " + std::to_string(available) +
-                        " of " + std::to_string(left) +
-                        " voters would be up, which is not a majority",
-                    "bring the other voters back, or first remove those that are permanently down");
+    auto& voter = *all.Add();
+    voter.set_node(v.value());
+    // A recovering node cannot vote yet.
+    voter.set_answers(is_present(v) && (p == peers.end() || !p->recovering));
+    voter.set_is_witness(conf.is_witness(v));
+    for (const auto other : conf.voters)
+      if (state::is_path_broken(v, ctx_.hosts.of(v).paths, other, ctx_.hosts.of(other).paths))
+        voter.add_unreached(other.value());
+  }
+  const state::inventory no_nodes;  // the VMs are for the workflow to judge
+  return state::refusal_of_removal(state::voters{no_nodes, std::move(all)}, id);
 }
 
 void membership::remove(const admin_request& request, node_id id) {

@@ -40,6 +40,16 @@ void assign_all_placement_indexes(fleet& all) {
   for (const auto& vm : placed) all.put_vm(*vm);
 }
 
+/// When a drain really began is unknown.
+void record_drain_times(const command_context& w) {
+  w.vms_and_nodes.frozen().inventory.nodes.for_each([&](const node_usage& n) {
+    if (!n.info->draining()) return;
+    pb::Node node = *n.info;
+    node.set_draining_since_ms(w.time_ms);
+    w.vms_and_nodes.put_node(std::move(node));
+  });
+}
+
 }  // namespace
 
 void enter_level(const command_context& w, std::uint32_t level, cluster_id cluster) {
@@ -56,6 +66,7 @@ void enter_level(const command_context& w, std::uint32_t level, cluster_id clust
     record_policies_in_snapshots(w);
   if (reaches(host_protection_level)) clear_unchecked_host_access(w.tables);
   if (reaches(safe_backups_level)) add_detached_disks_to_policies(w);
+  if (reaches(drain_times_level)) record_drain_times(w);
   if (now < problems_level) update_missing_networks(w);
   if (now < rescue_level)
     all.frozen().inventory.nodes.for_each([&](const node_usage& n) {

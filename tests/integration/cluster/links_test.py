@@ -103,6 +103,16 @@ class Hosts(Case):
             with open(self.nodes.node(number).data / "disks" / guest.shown()["disks"][0]["id"] / "data", "rb") as file:
                 self.assertGreaterEqual(counting_disk.stored_count(file.read(1024)), numbers[-1])
 
+    def assert_cannot_go(self, number, cause):
+        (status,) = (one for one in self.nodes.ok("cluster", "status")["one_host"]["nodes"] if one["node"] == number)
+        for forecast in (status, self.nodes.ok("cluster", "plan", "--fail", str(number))):
+            self.assertFalse(forecast["majority"])
+            self.assertIn(cause, forecast["risk"])
+        for command in (("node", "drain", "--keep-replicas"), ("cluster", "maintain"), ("cluster", "remove"),
+                        ("cluster", "remove", "--no-drain")):
+            self.assertIn(cause, self.nodes.ctl(*command, str(number))[1]["error"]["message"], command)
+        self.assertEqual(self.nodes.ok("node", "show", str(number))["state"], "ready")
+
     def restart(self, node):
         node.terminate()
         node.start()
@@ -119,6 +129,7 @@ class OneNetwork(Hosts):
             self.assertEqual(self.nodes.leader().number, 3)
             faults = self.nodes[2].ok("cluster", "network", "--faults")["paths"]
             self.assertEqual([(p["from"], p["to"], p["state"]) for p in faults], [(1, 2, "down"), (2, 1, "down")])
+            self.assert_cannot_go(3, "the path between node 1 and node 2 is broken")
             self.assert_unharmed(guest)
         with switches.hung_switch(0):
             def matrix():

@@ -29,6 +29,7 @@ ELSEWHERE = {
     "unit/notifications/problems_test.cpp": {"node.recovering", "token.expiring", "backup.late", "backup.test_failed",
                                              "image.damaged", "snapshot.suspect", "policy.broken",
                                              "node.memory_held", "cluster.ca_expiring"},
+    "unit/state/core/majority_test.cpp": {"node.drained"},
     "integration/vm/deletion_test.py": {"trash.purged_early"},
     "integration/cluster/clocks_test.py": {"node.clock_wrong", "cluster.deletions_held"},
     "integration/vm/maintain_test.py": {"cluster.maintenance_failed"},

@@ -27,7 +27,7 @@ struct workflow_rules_test : workflow_cluster {
   pb::Answer drain(std::uint64_t node, const std::string& more = {}) {
     auto c = from_text<pb::Command>("checked_drain { drain { node: " + std::to_string(node) +
                                     " } " + more + " }");
-    add_voters(*f.sm.inventory(), observer(), *c.mutable_checked_drain());
+    add_voters(*f.sm.inventory(), observer(), c);
     return f.run(c);
   }
   [[nodiscard]] pb::TaskItems listed(const std::string& filter) const {
@@ -249,12 +249,25 @@ TEST_F(workflow_rules_test, a_finished_drain_has_its_migrations_as_steps) {
 
 TEST_F(workflow_rules_test, a_drain_needs_a_majority_of_nodes_that_are_up_and_not_drained) {
   EXPECT_EQ(drain(4).message(), "");
-  EXPECT_THAT(drain(3).message(), HasSubstr("only 2 of 4 voting nodes"));
+  EXPECT_THAT(drain(3).message(), HasSubstr("would depend on the drained node 4"));
   EXPECT_FALSE(f.node(3).draining());
   must("node_drain { node: 4 }");
   hosts[4].down_ticks = 100;
   EXPECT_THAT(drain(3).message(), HasSubstr("only 2 of 4 voting nodes"));
   EXPECT_EQ(drain(3, "force: true").message(), "");
+}
+
+TEST_F(workflow_rules_test, a_vm_that_was_stopped_before_it_had_its_disk_blocks_no_drain) {
+  must("vm_create { spec { name: 'fresh' image: 'db@good' copies: 1 } decision { node: 1 } }");
+  must("vm_action { name: 'fresh' action: VM_STOP }");
+  f.observe("fresh", pb::PHASE_STOPPED);
+  const auto node = f.vm("fresh").node();
+  ASSERT_NE(node, 0U);
+  EXPECT_EQ(drain(node).message(), "");
+  EXPECT_EQ(f.vm("fresh").node(), 0U);
+  must("vm_action { name: 'fresh' action: VM_START }");
+  EXPECT_NE(f.vm("fresh").node(), node);
+  EXPECT_NE(f.vm("fresh").disks(0).base(), "");
 }
 
 TEST_F(workflow_rules_test, a_pinned_vm_prevents_a_drain_and_a_removal) {

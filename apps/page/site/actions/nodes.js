@@ -81,6 +81,7 @@ function forecast({ value, failure }, note) {
   return h('div.notice', { class: value.ok ? 'good' : 'warn' },
     h('h3', forecastText({ ...value, majority: true })),
     note,
+    value.risk && h('p', `Without this node, ${value.risk}.`),
     value.vms.length > 0 && h('dl.reasons', value.vms.slice(0, LISTED_VMS_MAX).map(vm => h('div',
       h('dt', fullName(vm)),
       h('dd', vm.to ? migrationText(vm) : messageView([outcomeText(vm.fate), vm.note].filter(Boolean).join(': '))))),

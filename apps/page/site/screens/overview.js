@@ -55,6 +55,8 @@ function failoverTile(nodes) {
   if (critical.some(one => !one.majority)) {
     return answer(badge('bad', 'warning', 'No'), 'the cluster would lose its majority');
   }
+  const atRisk = critical.find(one => one.risk);
+  if (atRisk) return answer(badge('warn', 'warning', 'At risk'), `if ${nodeName(atRisk.node)} failed, ${atRisk.risk}`);
   const names = critical.length === nodes.length ? 'any node'
     : shortList(critical.map(one => nodeName(one.node)), 2, 'or');
   return answer(badge('warn', 'warning', 'Some VMs would wait'), `if ${names} failed`);

@@ -4,6 +4,7 @@
 #include <array>
 #include <set>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -17,11 +18,13 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
+#include "runtime/describe/drains.hpp"
 
 namespace blixard::cli {
 namespace {
 
 using namespace build;
+using describe::has_majority;
 
 constexpr std::array what_if_flags{
     flag_spec{
@@ -165,11 +168,13 @@ std::uint64_t unplaced_count(const pb::Forecast& f) {
   return out;
 }
 
-bool has_majority(const pb::Forecast& f) {
-  return f.voters() == 0 || f.voters_left() > f.voters() / 2;
+bool is_tolerated(const pb::Forecast& f) {
+  return describe::can_do_without(f) && unplaced_count(f) == 0;
 }
 
-bool is_tolerated(const pb::Forecast& f) { return has_majority(f) && unplaced_count(f) == 0; }
+std::string absence_text(const pb::Forecast& f, const node_names& names) {
+  return describe::absence_text(f, [&names](std::uint64_t node) { return names.of(node); });
+}
 
 /// Summarises the outcomes from `first` onwards: "3 VMs do not fit on any node and 1 waits for its
 /// disk".
@@ -213,12 +218,14 @@ std::string outcome_text(const pb::Fate& outcome, const pb::Forecast& f, const n
   return outcome_labels(outcome.what()).singular + before_note + printable(outcome.note());
 }
 
-std::string majority_text(const pb::Forecast& f) {
+std::string majority_text(const pb::Forecast& f, const node_names& names) {
   if (f.voters() == 0 || (f.off().empty() && has_majority(f))) return {};
   const auto left = std::to_string(f.voters_left()) + " of " + std::to_string(f.voters()) +
                     (f.voters_left() == 1 ? " voters is left" : " voters are left");
-  if (has_majority(f)) return "yes: " + left;
-  return "no: " + left + "; all VMs freeze and none can be placed until a majority is restored";
+  if (describe::can_do_without(f)) return "yes: " + left;
+  if (has_majority(f)) return "at risk: " + left + ", but " + absence_text(f, names);
+  return "no: " + (f.broken_path().empty() ? left : absence_text(f, names)) +
+         "; all VMs freeze and none can be placed until a majority is restored";
 }
 
 /// Returns, for example, "1 detached disk would be unavailable: data on node 2".
@@ -237,7 +244,7 @@ std::string forecast_text(const command_result& r, const invocation& inv, std::s
   const auto& f = r.answer->forecast();
   const auto counts = forecast_counts_text(f, 0);
   text_fields head;
-  head.add("majority", majority_text(f));
+  head.add("majority", majority_text(f, inv.names()));
   head.add("vms", !counts.empty() ? counts : has_majority(f) ? "no VM is affected" : "");
   head.add("disks", lost_disks_text(f, inv.names()));
   head.add("replicas", degraded_vms_text(f));
@@ -261,6 +268,7 @@ json forecast_json(const pb::Forecast& f) {
            {"majority", has_majority(f)},
            {"voters", f.voters()},
            {"voters_left", f.voters_left()},
+           {"risk", describe::absence_text(f)},
            {"counts", std::move(counts)}};
   out.update(list_json("vms", f.vms(), [](const pb::Fate& outcome) {
     return json{{"name", outcome.name()},         {"tenant", outcome.tenant()},
@@ -329,12 +337,16 @@ std::string failover_status_text(const pb::ClusterStatus& status, const node_nam
   const auto critical = nodes.size() - std::count_if(nodes.begin(), nodes.end(), is_tolerated);
   if (critical == 0) return "one node can fail" + age;
   const auto& worst = *std::ranges::max_element(nodes, {}, [](const pb::Forecast& f) {
-    return std::pair{!has_majority(f), unplaced_count(f)};
+    return std::tuple{!has_majority(f), f.cut_off_size(), unplaced_count(f),
+                      f.needs_drained_size()};
   });
-  auto out = "at risk: if node " + names.of(worst.node()) + " fails, " +
-             (has_majority(worst)
-                  ? forecast_counts_text(worst, first_unplaced_outcome) + example_vm_names(worst)
-                  : "no majority is left");
+  auto out = "at risk: if node " + names.of(worst.node()) + " fails, ";
+  if (!has_majority(worst) && worst.broken_path().empty())
+    out += "no majority is left";
+  else if (unplaced_count(worst) == 0 || !worst.broken_path().empty())
+    out += absence_text(worst, names);
+  else
+    out += forecast_counts_text(worst, first_unplaced_outcome) + example_vm_names(worst);
   if (critical > 1)
     out += "; " + std::to_string(critical - 1) +
            (critical == 2 ? " other node is" : " other nodes are") + " also critical";

@@ -189,8 +189,9 @@ class drain final : public procedure {
 
   task::step on_forecast(const command_result& got, task_clock now) {
     auto forecast = got.answer->forecast();
-    forecast.set_voters_left(forecast.voters_left() -
-                             std::min(forecast.voters_left(), drained_voters_));
+    if (forecast.needs_drained().empty())  // a leader of the previous release does not tell
+      forecast.set_voters_left(forecast.voters_left() -
+                               std::min(forecast.voters_left(), drained_voters_));
     if (const auto why = describe::refusal_of_drain(command_.checked_drain(), forecast);
         why && is_judged_here_)
       return finish_with(*why);
@@ -283,7 +284,8 @@ class drain final : public procedure {
   [[nodiscard]] bool is_stuck() const {
     const auto& task = follower_.seen();
     const auto is_awaited = [this](const pb::Why& wait) {
-      return is_moving_vm(wait) || (wait.code() == pb::Why::WAITS_FOR_DISK && !is_judged_here_);
+      return is_moving_vm(wait) || wait.code() == pb::Why::RELEASES_ADDRESS ||
+             (wait.code() == pb::Why::WAITS_FOR_DISK && !is_judged_here_);
     };
     if (is_return_ || follower_.is_out_of_contact() || !starting_.empty()) return false;
     return task.is_stuck() ||

@@ -1,6 +1,6 @@
 // `cluster maintain`: checks every node, starts the maintenance, and follows it.
 //
-//   cluster status ─► a forecast for each node ─► start ─► cluster status, ... ─► done or stopped
+//   cluster status ─► each node's hook and forecast ─► start ─► cluster status, ... ─► the end
 //
 // The cluster does the work and repeats the checks before each node, so interrupting this command
 // stops nothing.
@@ -90,10 +90,12 @@ class maintain_procedure final : public procedure {
     auto wanted = maintenance_request_of(inv_);
     if (!wanted) return finish_with(wanted.error());
     request_ = std::move(*wanted);
+    hooks_due_ = deadline{now, hook_notice_ms};
     return on_timer(now);
   }
 
-  task::step on_timer(task_clock /*now*/) override {
+  task::step on_timer(task_clock now) override {
+    if (std::exchange(awaits_hook_, false)) return check_next(now);
     pb::Query q;
     q.mutable_cluster_status();
     return send_poll(q);
@@ -104,6 +106,7 @@ class maintain_procedure final : public procedure {
     if (task_id_ != 0) return follow(std::move(got), now);
     if (!got.ok()) return finish_with(std::move(got));
     if (got.answer->has_status()) return choose_nodes(got.answer->status(), now);
+    if (got.answer->has_nodes()) return check_hook(got.answer->nodes().nodes(0), now);
     if (got.answer->has_forecast()) return check_node(got, now);
     if (!waits_) return finish_with(std::move(got));
     task_id_ = got.answer->maintenance().begun().index();
@@ -118,15 +121,13 @@ class maintain_procedure final : public procedure {
  private:
   /// Long enough for the reboot of the only node that the client knows.
   static constexpr std::uint32_t silence_max_ms = 1'800'000;
+  static constexpr std::uint32_t hook_notice_ms = 5'000;
 
   /// Takes the leader last, which saves elections.
   task::step choose_nodes(const pb::ClusterStatus& status, task_clock now) {
     const bool is_running =
         status.has_maintenance() && status.maintenance().status() == pb::Maintenance::RUNNING;
     if (request_.resume() || is_running) return send_start(now);
-    for (const auto& m : status.members())
-      if (m.state() == "draining" && (m.role() == "leader" || m.role() == "follower"))
-        ++drained_voters_;
     if (!request_.nodes().empty()) return check_next(now);
     name_list skipped;
     for (const auto& m : status.members())
@@ -145,6 +146,15 @@ class maintain_procedure final : public procedure {
   task::step check_next(task_clock now) {
     if (checked_ == request_.nodes_size()) return send_start(now);
     pb::Query q;
+    q.mutable_node_show()->set_id(request_.nodes(checked_));
+    return send_poll(q);
+  }
+
+  /// The cluster refuses a node without a hook, but learns of a new one only after a moment.
+  task::step check_hook(const pb::Node& node, task_clock now) {
+    awaits_hook_ = !node.has_maintenance_hook() && !hooks_due_.passed(now);
+    if (awaits_hook_) return {.what = task::step::kind::wait, .wait_ms = 250};
+    pb::Query q;
     q.mutable_cluster_plan()->add_drain(request_.nodes(checked_));
     q.mutable_cluster_plan()->set_keep_replicas(true);
     return send_poll(q);
@@ -152,15 +162,11 @@ class maintain_procedure final : public procedure {
 
   task::step check_node(const command_result& got, task_clock now) {
     const auto& f = got.answer->forecast();
-    const auto node = "node " + std::to_string(request_.nodes(checked_++));
-    const auto left = f.voters_left() - std::min(f.voters_left(), drained_voters_);
-    if (left <= f.voters() / 2)
-      return finish_with(make_error(errc::invalid_state,
-                                    "without " + node + ", only " + std::to_string(left) + " of " +
-                                        std::to_string(f.voters()) +
-                                        " voting nodes are available, which is not a majority",
-                                    "a maintenance needs at least three voters; `cluster status` "
-                                    "shows those that are down or drained"));
+    const auto id = request_.nodes(checked_++);
+    const auto node = "node " + std::to_string(id);
+    if (const auto why = describe::refusal_of_absence(
+            id, f, f.voters() < 3 ? "; a maintenance needs at least three voters" : ""))
+      return finish_with(*why);
     auto restarts = printable(describe::staying_text(f));
     if (const auto cold = cold_migrations_text(got); !cold.empty())
       restarts += (restarts.empty() ? "" : "; ") + cold;
@@ -209,8 +215,9 @@ class maintain_procedure final : public procedure {
   const std::uint32_t timeout_ms_;
   const bool waits_;
   pb::MaintenanceStart request_;
-  int checked_ = 0;                   // the number of nodes whose forecast was checked
-  std::uint32_t drained_voters_ = 0;  // they may be switched off at any moment
+  int checked_ = 0;  // the number of nodes whose forecast was checked
+  bool awaits_hook_ = false;
+  deadline hooks_due_;
   std::uint64_t task_id_ = 0;
   deadline silence_;
   std::string last_status_;

@@ -9,7 +9,9 @@
 #include <vector>
 
 #include "messages/proto.hpp"
+#include "runtime/describe/drains.hpp"
 #include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/core/majority.hpp"
 #include "runtime/state/rules/cluster/forecast.hpp"
 #include "runtime/state/rules/vm/spec.hpp"
 
@@ -75,14 +77,21 @@ vm_tree vms_for_forecast(const fleet& all, const pb::WhatIf& q) {
 class forecast_listing final : public listing {
  public:
   forecast_listing(const fleet& all, pb::WhatIf question, list_options options)
-      : vms_(vms_for_forecast(all, question)),
-        disks_(all.detached_disks().items()),
+      : disks_(all.detached_disks().items()),
         nodes_(all.inventory()),
         query_(std::move(question)),
         options_(std::move(options)) {
     if (!validate_what_if(nodes_, query_, answer_)) return;
     sort_unique_ids(*query_.mutable_drain());
     sort_unique_ids(*query_.mutable_fail());
+    auto& out = *answer_.mutable_forecast();
+    *out.mutable_off() = query_.drain();
+    out.mutable_off()->MergeFrom(query_.fail());
+    sort_unique_ids(*out.mutable_off());
+    voters{nodes_, options_.observer}.count(out);
+    query_.mutable_fail()->MergeFrom(out.cut_off());  // they lose their leases
+    sort_unique_ids(*query_.mutable_fail());
+    vms_ = vms_for_forecast(all, query_);
   }
 
   bool proceed() override {
@@ -146,11 +155,7 @@ class forecast_listing final : public listing {
   }
 
   void write(pb::Forecast& out) {
-    *out.mutable_off() = query_.drain();
-    out.mutable_off()->MergeFrom(query_.fail());
-    sort_unique_ids(*out.mutable_off());
-    voters{nodes_, options_.observer}.count(out);
-    const bool lacks_majority = out.voters() != 0 && out.voters_left() <= out.voters() / 2;
+    const bool lacks_majority = !describe::has_majority(out);
     out.mutable_counts()->Resize(pb::Fate::What_ARRAYSIZE, 0);
     std::size_t size = 0;
     for (auto& one : forecast_->take()) {
@@ -174,7 +179,7 @@ class forecast_listing final : public listing {
     out.mutable_added()->Add(forecast_->added().begin(), forecast_->added().end());
   }
 
-  const vm_tree vms_;
+  vm_tree vms_;
   const disk_table::tree disks_;
   const inventory nodes_;
   pb::WhatIf query_;

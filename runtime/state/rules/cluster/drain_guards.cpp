@@ -9,11 +9,11 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/describe/drains.hpp"
 #include "runtime/describe/tasks.hpp"
+#include "runtime/state/core/majority.hpp"
 #include "runtime/state/core/replica_gate.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
-#include "runtime/state/rules/cluster/forecast.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/tables/dry_run.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
@@ -49,15 +49,12 @@ std::string name_with_tenant(const pb::Vm& vm) {
 
 }  // namespace
 
-void add_voters(const inventory& in, const node_observer& observer, pb::CheckedDrain& request) {
-  const voters known{in, observer};
-  request.clear_voters();
-  in.nodes.for_each([&](const node_usage& n) {
-    if (!observer || !observer(n.id).votes) return;
-    auto& voter = *request.add_voters();
-    voter.set_node(n.id.value());
-    voter.set_answers(known.answers(n.id));
-  });
+bool add_voters(const inventory& in, const node_observer& observer, pb::Command& c) {
+  if (c.has_checked_drain())
+    *c.mutable_checked_drain()->mutable_voters() = voters{in, observer}.list();
+  else if (c.workflow_start().has_removal())
+    *c.mutable_workflow_start()->mutable_voters() = voters{in, observer}.list();
+  return c.has_checked_drain() || c.has_workflow_start();
 }
 
 void drain_node_if_safe(const command_context& w, const pb::CheckedDrain& request,
@@ -69,14 +66,9 @@ void drain_node_if_safe(const command_context& w, const pb::CheckedDrain& reques
   pb::Answer planned;
   if (!request.leave()) w.tables.answer(q, planned);
   auto& forecast = *planned.mutable_forecast();
-  forecast.set_voters(static_cast<std::uint32_t>(request.voters_size()));
-  // A drained node may be switched off at any moment.
-  forecast.set_voters_left(
-      static_cast<std::uint32_t>(std::ranges::count_if(request.voters(), [&](const pb::Voter& v) {
-        const auto node = w.vms_and_nodes.node(node_id{v.node()});
-        return v.answers() && v.node() != request.drain().node() && node && !node->draining() &&
-               !node->removed();
-      })));
+  forecast.clear_off();
+  forecast.MergeFrom(voters{w.vms_and_nodes.inventory(), request.voters()}.without(
+      node_id{request.drain().node()}));
   const auto node = w.vms_and_nodes.node(node_id{request.drain().node()});
   if (const auto why = describe::refusal_of_drain(request, forecast);
       why && node && node->state() != pb::NODE_LEFT)

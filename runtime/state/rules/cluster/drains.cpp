@@ -10,16 +10,18 @@
 #include "messages/domain/drains.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/newest_replica.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/describe/drains.hpp"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/core/majority.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/events.hpp"
-#include "runtime/state/rules/cluster/forecast.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
@@ -87,11 +89,11 @@ void cancel_drain_migration(const command_context& w, const pb::Vm& vm) {
   migrate_vm(w, stay, ignored);
 }
 
-/// A disk that awaits its rollback cannot be copied, and need not be.
-void release_rolled_back_disks(const command_context& w, node_id node) {
+/// A disk that has yet to be created or rolled back cannot be copied, and need not be.
+void release_unwritten_disks(const command_context& w, node_id node) {
   for (const vm_id id : w.vms_and_nodes.by<node_index>().with_files_on(node)) {
     const auto old = w.vms_and_nodes.vm(id);
-    if (!awaits_rollback(*old) || replica_on(*old, node) == nullptr) continue;
+    if (!is_released_by_drain(*old, w.level()) || replica_on(*old, node) == nullptr) continue;
     pb::Vm vm = *old;
     request_removals(w.vms_and_nodes, recreate_disks(w, vm));
     vm.set_generation(vm.generation() + 1);
@@ -327,6 +329,18 @@ reason return_blocker(const inventory& in, const pb::Vm& vm, node_id home) {
   return fits(in, with_effective_spec(vm).spec(), home, options) ? reason{} : cannot(0);
 }
 
+bool is_released_by_drain(const pb::Vm& vm, std::uint32_t level) {
+  const auto is_unwritten = [](const pb::Disk& disk) {
+    return disk.format().empty() && !disk.has_rollback() && !disk.has_former() &&
+           std::ranges::all_of(disk.copies(), [](const auto& c) { return c.stamp() == 0; });
+  };
+  const bool has_never_run = vm.phase() == pb::PHASE_STOPPED && !vm.has_suspension() &&
+                             !vm.disks_open() && !is_newest_replica_unknown(vm) &&
+                             std::ranges::all_of(vm.disks(), is_unwritten);
+  return awaits_rollback(vm) ||
+         (level >= workflows_level && has_never_run && must_start_to_replicate(vm, level));
+}
+
 bool is_awaited(const pb::Node& node, const pb::Vm& vm) {
   if (!is_desired_up(vm)) return false;
   if (vm.has_arrival()) return true;
@@ -363,7 +377,7 @@ void drain_node(const command_context& w, const pb::NodeDrain& request, pb::Answ
   if (keep_seconds > keep_replicas_max_seconds)
     return refuse(answer, errc::invalid_argument, "replicas can be kept for at most 7 days");
   if (w.level() >= rollback_level && request.drain() && keep_seconds == 0)
-    release_rolled_back_disks(w, id);
+    release_unwritten_disks(w, id);
   pb::Node next = *all.node(id);
   if (w.level() >= maintenance_level) set_keep_replicas(w, request, next);
   if (w.level() >= drains_level && request.drain()) {
@@ -373,6 +387,8 @@ void drain_node(const command_context& w, const pb::NodeDrain& request, pb::Answ
   } else if (w.level() >= drains_level) {
     undrain(w, next, request.back());
   }
+  if (w.level() >= drain_times_level && request.drain() != next.draining())
+    next.set_draining_since_ms(request.drain() ? w.time_ms : 0);
   next.set_draining(request.drain());
   all.put_node(std::move(next));
   if (!request.drain()) {
@@ -432,7 +448,8 @@ stay_for reason_to_stay(const machine& m, node_id self, const node_observer& obs
   });
   if (has_open_replica) return stay_for::stopping_guests;
   voters{*in, observer}.count(without);
-  const bool needs_vote = observer(self).votes && without.voters_left() <= without.voters() / 2;
+  const bool needs_vote =
+      observer(self).votes && (!describe::has_majority(without) || !without.cut_off().empty());
   return needs_vote ? most_urgent : stay_for::nothing;
 }
 
@@ -483,6 +500,7 @@ void carry_over_drain(const pb::Node* old, pb::Node& now) {
   now.set_keeps_replicas(known.keeps_replicas());
   now.set_awaited_until_ms(known.awaited_until_ms());
   now.set_live_only(known.live_only());
+  now.set_draining_since_ms(known.draining_since_ms());
   now.clear_evacuating();
   now.clear_shuts_down();
   const bool has_restarted =

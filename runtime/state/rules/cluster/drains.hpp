@@ -55,6 +55,10 @@ struct drain_target {
 /// Returns why a VM on another node cannot return to `home`, or an empty reason if it can.
 [[nodiscard]] describe::reason return_blocker(const inventory& in, const pb::Vm& vm, node_id home);
 
+/// Returns true if the VM's replicas have nothing that it needs, so that a drain gives it new disks
+/// instead of copying them.
+[[nodiscard]] bool is_released_by_drain(const pb::Vm& vm, std::uint32_t level);
+
 /// Returns true if the drain of `node`, which migrated the VM, is still waiting for the VM to run.
 [[nodiscard]] bool is_awaited(const pb::Node& node, const pb::Vm& vm);
 /// Returns the reason to report for a VM for which is_awaited() is true.
@@ -97,8 +101,9 @@ void return_to_service(const command_context& w, pb::Node& node);
 
 // ---------------------------------------------------------------- drain_guards.cpp
 
-/// Tells the state which members vote and respond. Call it on the leader.
-void add_voters(const inventory& in, const node_observer& observer, pb::CheckedDrain& request);
+/// Tells the state how the leader sees the voters, if the command takes a node away. Returns false
+/// if the command is of a kind that never needs that.
+bool add_voters(const inventory& in, const node_observer& observer, pb::Command& c);
 void drain_node_if_safe(const command_context& w, const pb::CheckedDrain& request,
                         pb::Answer& answer);
 /// Returns what would be lost with the node: a guest, saved memory or a disk's last replica.

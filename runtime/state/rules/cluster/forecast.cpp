@@ -61,26 +61,6 @@ bool gets_a_node(const pb::Fate& outcome) noexcept {
   return outcome.what() == pb::Fate::STARTS || outcome.what() == pb::Fate::MOVES;
 }
 
-voters::voters(const inventory& in, const node_observer& observer) {
-  if (!observer) return;
-  in.nodes.for_each([&](const node_usage& n) {
-    const auto seen = observer(n.id);
-    if (!seen.votes) return;
-    ++all_;
-    if (is_responsive(*n.info, seen) && !seen.recovering && !seen.host.drive.is_stalled())
-      answering_.push_back(n.id);
-  });
-}
-
-bool voters::answers(node_id node) const { return std::ranges::binary_search(answering_, node); }
-
-void voters::count(pb::Forecast& out) const {
-  const auto gone = std::count_if(out.off().begin(), out.off().end(),
-                                  [this](std::uint64_t node) { return answers(node_id{node}); });
-  out.set_voters(all_);
-  out.set_voters_left(static_cast<std::uint32_t>(std::ssize(answering_) - gone));
-}
-
 forecast::forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms)
     : simulation_(nodes), query_(std::move(question)) {
   std::ranges::sort(vms, {}, [](const vm_ptr& vm) { return pending_position::of(*vm); });
@@ -215,7 +195,9 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
 /// (runtime/consensus/controllers/drain_controller.cpp).
 void forecast::move(subject& vm) {
   const auto& now = vm.now();
-  if (!contains_node(query_.drain(), now.node())) return;
+  if (!contains_node(query_.drain(), now.node()) ||
+      is_released_by_drain(now, simulation_.nodes().level))
+    return;
   if (query_.keep_replicas() && (!needs_its_host(now) || now.desired() == pb::DESIRED_STOPPED))
     return;
   const auto& in = simulation_.nodes();
@@ -257,7 +239,10 @@ void forecast::migrate_to_node(subject& vm, node_id to) {
 }
 
 void forecast::relocate_replicas(subject& vm) {
-  if (!is_replicated(vm.now())) return;
+  // A VM that has no node keeps even a single replica where it is until that has been copied.
+  const bool has_replicas_to_move =
+      is_replicated(vm.now()) || (vm.now().node() == 0 && can_be_replicated(vm.now()));
+  if (!has_replicas_to_move || is_released_by_drain(vm.now(), simulation_.nodes().level)) return;
   simulation_.settle_replicas(vm.to_change());
   const auto& now = vm.now();
   for (const auto& copy : now.disks(0).copies()) {

@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "messages/schema/cluster.pb.h"
-#include "runtime/state/core/condition.hpp"
 #include "runtime/state/rules/cluster/simulated_nodes.hpp"
 
 namespace blixard::state {
@@ -27,21 +26,6 @@ inline constexpr int what_if_max_nodes = 1000;
 
 /// Returns true if the outcome is that the VM starts on a node or migrates to one.
 [[nodiscard]] bool gets_a_node(const pb::Fate& outcome) noexcept;
-
-/// The voting members, and which of them are reachable.
-class voters {
- public:
-  /// O(nodes). If `observer` is empty, no voters are known.
-  voters(const inventory& in, const node_observer& observer);
-  [[nodiscard]] bool answers(node_id node) const;
-  /// Stores in `out` how many voters there are, and how many remain without the nodes in `out.off`,
-  /// which must not contain duplicates.
-  void count(pb::Forecast& out) const;
-
- private:
-  std::uint32_t all_ = 0;
-  std::vector<node_id> answering_;  // sorted
-};
 
 class forecast {
  public:

@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "messages/domain/link_faults.hpp"
+#include "runtime/describe/drains.hpp"
+#include "runtime/state/core/majority.hpp"
 #include "runtime/state/rules/cluster/forecast.hpp"
 
 namespace blixard::state {
@@ -39,7 +41,7 @@ std::vector<node_id> nodes_to_fail_over(const machine& m, const node_observer& o
   if (out.empty()) return out;
   pb::Forecast rest;
   voters{*m.inventory(), observer}.count(rest);
-  return rest.voters_left() > rest.voters() / 2 ? out : std::vector<node_id>{};
+  return rest.voters() != 0 && describe::has_majority(rest) ? out : std::vector<node_id>{};
 }
 
 std::vector<std::uint64_t> nodes_to_avoid(const inventory& in, const node_observer& observer) {

@@ -8,12 +8,14 @@
 
 #include "messages/domain/drains.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "runtime/describe/drains.hpp"
+#include "runtime/state/core/majority.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
-#include "runtime/state/rules/cluster/forecast.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
+#include "runtime/state/rules/cluster/simulated_nodes.hpp"
 #include "runtime/state/rules/network/services.hpp"
 
 namespace blixard::state {
@@ -74,15 +76,15 @@ class step_check {
                                 make_reason(reason::MOVED_WITHOUT, {moved.from(), moved.to()}))));
   }
 
-  /// A drained node may be switched off at any moment, as after a maintenance that was cancelled.
   void check_majority() {
-    pb::Forecast counts;
-    all_.inventory().nodes.for_each([&](const node_usage& n) {
-      if (n.id == id_ || n.info->draining()) counts.add_off(n.id.value());
-    });
-    voters{all_.inventory(), observer_}.count(counts);
-    if (counts.voters() != 0 && counts.voters_left() <= counts.voters() / 2)
-      wait(about_node(reason::NO_MAJORITY_WITHOUT));
+    const auto then = voters{all_.inventory(), observer_}.without(id_);
+    if (describe::can_do_without(then)) return;
+    const auto why = then.cut_off().empty()
+                         ? about_node(reason::NO_MAJORITY_WITHOUT)
+                         : make_reason(reason::CUT_OFF_WITHOUT, {id_.value(), then.cut_off(0)});
+    const auto& path = then.broken_path();
+    wait(path.empty() ? why
+                      : because(why, make_reason(reason::PATH_IS_BROKEN, {path[0], path[1]})));
   }
 
   /// Returns true if there are other replicas, but none that could take over from this node's.

@@ -78,6 +78,7 @@ class problem_search {
   [[nodiscard]] std::string rebuild_text(const pb::Node& node);
 
   [[nodiscard]] advice_list ways_back(const pb::Vm& vm, bool only_in_sync) const;
+  [[nodiscard]] advice_list ways_to_rejoin(const pb::Vm& vm) const;
   [[nodiscard]] advice_list pool_advice(const pb::Node& node, const pb::Pool& pool) const;
   [[nodiscard]] static advice_steps protection_steps(const pb::Vm& vm, const subject& about,
                                                      const char* to);
@@ -88,6 +89,7 @@ class problem_search {
   [[nodiscard]] advice_list vm_advice(const pb::Vm& vm, const subject& about, const char* verb);
 
   void check_cluster();
+  void check_drains();
   void check_links(std::size_t members);
   [[nodiscard]] bool has_link_fault(const pb::Node& node) const;
   void check_node(const pb::Node& node, const node_observation& seen);

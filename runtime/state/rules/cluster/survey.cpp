@@ -5,6 +5,7 @@
 
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/core/majority.hpp"
 
 namespace blixard::state {
 namespace {

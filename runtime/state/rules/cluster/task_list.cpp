@@ -28,6 +28,7 @@
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
 #include "runtime/state/rules/workflows/workflows.hpp"
 
@@ -153,6 +154,9 @@ class drain_progress {
     add(has_place ? urgency::in_progress : urgency::stuck,
         make_reason(reason::WAITS_FOR_DISK, {}, {tenant_of_disk(disk), disk.disk().name()}));
   }
+  void add_address() {
+    add(urgency::in_progress, make_reason(reason::RELEASES_ADDRESS, {task_.node()}));
+  }
   void add_snapshot(const std::string& name) {
     add(urgency::in_progress, make_reason(reason::WAITS_FOR_SNAPSHOT, {}, {name}));
   }
@@ -215,6 +219,7 @@ class task_listing final : public chunked_listing {
       : chunked_listing(pb::Answer::kTasksFieldNumber, page_size_for(q.task_list().limit())),
         rows_(std::get<task_table>(t.all).items()),
         images_(std::get<image_table>(t.all).items()),
+        services_(std::get<service_table>(t.all).items()),
         steps_(std::get<step_table>(t.all).items()),
         all_(t.vms_and_nodes.frozen()),
         names_(names_of(all_.inventory)),
@@ -354,6 +359,7 @@ class task_listing final : public chunked_listing {
     for (const auto id : n.info->drained())
       if (const auto* item = all_.vms.find(vm_id{id}))
         drain.add_drained_vm(all_.inventory, *n.info, *item->vm);
+    if (is_releasing_address(services_, n.id)) drain.add_address();
     if (evicts_replicas(*n.info))
       for (const auto& name : snapshots_awaited_by_drain(all_.inventory, images_, n.id))
         drain.add_snapshot(name);
@@ -497,6 +503,7 @@ class task_listing final : public chunked_listing {
 
   const task_table::tree rows_;
   const image_table::tree images_;
+  const service_table::tree services_;
   const step_table::tree steps_;
   const fleet_copy all_;
   const describe::namer names_;

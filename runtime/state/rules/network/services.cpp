@@ -453,8 +453,12 @@ const pb::Service* service_with_host_port(const machine::tables& t, const pb::Pu
 }
 
 bool is_releasing_address(const machine::tables& t, node_id node) {
+  return is_releasing_address(services_in(t).items(), node);
+}
+
+bool is_releasing_address(const service_table::tree& all, node_id node) {
   bool found = false;
-  services_in(t).items().for_each([&](const service_table::item& i) {
+  all.for_each([&](const service_table::item& i) {
     found = found || (i.message->node() == node.value() && i.message->release_index() != 0);
   });
   return found;

@@ -21,6 +21,7 @@
 #include "runtime/state/core/inventory.hpp"
 #include "runtime/state/tables/fleet.hpp"
 #include "runtime/state/tables/table.hpp"
+#include "runtime/state/tables/table_list.hpp"
 
 namespace blixard::state {
 
@@ -67,6 +68,7 @@ class service_search {
 [[nodiscard]] std::vector<std::string> floating_addresses(const machine::tables& t);
 /// Returns true if the node has yet to release a floating address.
 [[nodiscard]] bool is_releasing_address(const machine::tables& t, node_id node);
+[[nodiscard]] bool is_releasing_address(const service_table::tree& all, node_id node);
 /// Assigns and recalls floating addresses. Call it whenever a node has changed.
 void update_floating_addresses(const command_context& w);
 

@@ -7,6 +7,7 @@
 #include "messages/domain/pools.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/state/core/majority.hpp"
 #include "runtime/state/core/network_status.hpp"
 #include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
@@ -19,6 +20,7 @@ namespace {
 constexpr std::int64_t certificate_warning_seconds = 14 * 86'400;
 /// Replacing a CA takes longer, because every node and client needs the new one.
 constexpr std::int64_t ca_warning_seconds = 30 * 86'400;
+constexpr std::int64_t forgotten_drain_ms = 24 * 3'600'000;
 
 std::string node_key(const pb::Node& node) { return "node/" + std::to_string(node.id()); }
 
@@ -67,6 +69,7 @@ void problem_search::check_cluster() {
   });
   check_links(members);
   check_held_deletions();
+  check_drains();
   if (members == 2 && voters == 2)
     add(alert_kinds::two_voters, "two-voters", {},
         {"the cluster has two voters, so all VMs freeze if either node or the link between them "
@@ -101,6 +104,28 @@ void problem_search::check_cluster() {
                                      : std::to_string(known.vms_without_room) +
                                            " VMs would find no room if their node failed",
          "add capacity, or stop VMs; `cluster plan` shows which would wait"});
+}
+
+/// A drained node takes no VMs, and counts as if it could be switched off at any moment.
+void problem_search::check_drains() {
+  pb::Forecast rest;
+  voters{nodes_, in_.known.observer}.count(rest);
+  const auto& needed = rest.needs_drained();
+  nodes_.nodes.for_each([&](const node_usage& n) {
+    const auto& node = *n.info;
+    if (!node.draining() || node.removed() || !is_healthy(node)) return;
+    const bool is_needed = needed.size() > 1 && std::ranges::contains(needed, node.id());
+    const bool is_forgotten = now_ms_ - node.draining_since_ms() >= forgotten_drain_ms &&
+                              node.draining_since_ms() != 0 && !is_expected_back(node, now_ms_);
+    if (!is_needed && !is_forgotten) return;
+    const auto name = names_(node.id());
+    add(alert_kinds::node_drained, node_key(node) + "/drained", {.node = node.id()},
+        "node " + name +
+            (is_needed ? " is drained, and the nodes in service are no majority"
+                       : " has been drained since " + format_utc(node.draining_since_ms())),
+        {advice_of({run_step({"node", "undrain", name})}),
+         advice_of({run_step({"cluster", "remove", name})}, "if it is no longer needed")});
+  });
 }
 
 void problem_search::check_node(const pb::Node& node, const node_observation& seen) {

@@ -12,6 +12,7 @@
 #include "messages/domain/restores.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/describe/drains.hpp"
+#include "runtime/state/core/majority.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/drains.hpp"
 #include "runtime/state/rules/cluster/tasks.hpp"
@@ -403,6 +404,8 @@ class workflow_plan : command_context {
     if (node == nullptr || node->info->removed())
       return reject(errc::not_found, "node " + std::to_string(id) + " is not a member",
                     "see `cluster status`");
+    if (const auto why = refusal_of_removal(voters{in, request_.voters()}, node->id))
+      return reject(why->code, why->message, why->hint);
     bool has_other_node = false;
     in.nodes.for_each([&](const node_usage& n) {
       has_other_node = has_other_node || (n.id != node->id && n.info->state() == pb::NODE_READY);

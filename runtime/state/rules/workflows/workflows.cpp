@@ -372,7 +372,7 @@ const rule_set& workflow_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {
-          {c::kWorkflowStartFieldNumber, workflows_level, proposer::client, size_check::asked,
+          {c::kWorkflowStartFieldNumber, workflows_level, proposer::planned, size_check::asked,
            replica_effect::none, data_flow::within_tenant, authorize_workflow_start,
            run<&c::workflow_start, start_workflow>},
           {c::kWorkflowAdvanceFieldNumber, workflows_level, proposer::node, size_check::not_needed,

@@ -175,6 +175,7 @@ TEST_F(services, a_drain_ends_when_the_address_has_left_or_cannot_leave) {
   floating("web");
   ok("node drain 1");
   EXPECT_TRUE(f.node(1).has_drain());
+  EXPECT_EQ(ok("task list").tasks().items(0).waits(0).code(), pb::Why::RELEASES_ADDRESS);
   release(show("web"));
   EXPECT_FALSE(f.node(1).has_drain());
   ok("node drain 3");

@@ -168,5 +168,37 @@ TEST_F(drain_command_test, it_waits_for_a_vm_that_boots_an_image_to_settle) {
   EXPECT_EQ(polls_of(" --settle soon", ""), -1);
 }
 
+TEST_F(drain_command_test, with_leave_it_still_waits_for_a_floating_address) {
+  change_task = [this](pb::Task& task) {
+    task.add_waits()->set_code(pb::Why::WAITS_FOR_VM);
+    if (polls < 3) task.add_waits()->set_code(pb::Why::RELEASES_ADDRESS);
+    return true;
+  };
+  EXPECT_TRUE(drain(" --keep-replicas --leave").ok());
+  EXPECT_EQ(polls, 4);
+}
+
+using maintain_command_test = procedure_test;
+
+TEST_F(maintain_command_test, it_waits_a_while_for_the_cluster_to_learn_of_a_new_hook) {
+  for (const int reported_at : {3, 1000}) {
+    int polls = 0;
+    const auto answer = [&](const request& r) {
+      pb::Answer a;
+      const auto q = build::appends_to_log(r) ? pb::Query{} : query_of(r);
+      if (q.has_cluster_status()) a.mutable_status();
+      if (q.has_cluster_plan()) a.mutable_forecast();
+      if (q.has_node_show())
+        a.mutable_nodes()->add_nodes()->set_has_maintenance_hook(++polls >= reported_at);
+      if (build::appends_to_log(r) && polls < reported_at)
+        a.set_error(static_cast<std::uint32_t>(errc::invalid_state));
+      return a;
+    };
+    EXPECT_EQ(run("cluster maintain 1 --no-wait", answer, true, caller::person).ok(),
+              reported_at == 3);
+    EXPECT_LT(polls, 30);
+  }
+}
+
 }  // namespace
 }  // namespace blixard::cli
