@@ -74,6 +74,9 @@ if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   add_executable(blixard-sim-mutants ${sim_main} ${sim_heap})
   target_link_libraries(blixard-sim-mutants PRIVATE injected_sim injected_cluster)
 
+  blixard_add_test(sim_mutants.forecast_ignores_paths FULL
+    COMMAND blixard-sim-mutants --lasting --seeds 200 --hunt --mutant forecast_ignores_paths)
+
   set(recovery_bugs unknown_peers_accepted new_cluster_keeps_id former_leases_forgotten
     unknown_leases_forgotten vm_numbers_again numbers_by_state witness_beside_one
     recovers_committed_only end_unheard events_not_in_backup)

@@ -172,6 +172,10 @@ struct world::lasting {
     if (leader == nullptr || w.now_ - elected_at < 20 * second ||
         leader->core().log().term_at(leader->core().commit()) != leader->core().current_term())
       fail("leadership settles", "no leader has lasted and committed");
+    if (!are_all_slow)
+      w.check_absence({[this] { inject(); }, {}, std::ranges::all_of(plans, [](const auto& one) {
+                         return one.second.slow_at == never;
+                       })});
   }
 };
 

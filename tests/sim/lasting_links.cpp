@@ -129,6 +129,8 @@ struct world::lasting_links {
     run_until(w.now_ + 40 * second, true);
     if (w.leader() == nullptr || w.counts_.elections != elections)
       fail("leadership settles", "no leader has lasted");
+    w.check_absence({[this] { inject(); }, flapping_host,
+                     std::ranges::all_of(cuts, [](const cut& c) { return c.up_ns == 0; })});
   }
 };
 

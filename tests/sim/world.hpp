@@ -9,6 +9,7 @@
 #include <array>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -326,6 +327,16 @@ class world final : public host {
   /// Returns the node of each VM.
   std::map<std::uint64_t, node_id> start_vm_on_each_node();
   [[nodiscard]] bool runs_unpaused(std::uint64_t vm, node_id node) const;
+
+  // absence.cpp
+  struct lasting_faults {
+    std::function<void()> inject;
+    node_id unsteady_host;  // its VMs may be paused at any time
+    bool are_clear_cut = false;
+  };
+  struct absence;
+  /// Precondition: there is a leader.
+  void check_absence(const lasting_faults& faults);
 
   // lasting_links.cpp
   struct lasting_links;
