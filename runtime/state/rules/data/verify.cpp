@@ -229,8 +229,11 @@ void verify_on_request(const command_context& w, const pb::DiskVerify& request,
     emit_event(vm, w.now(),
                make_reason(reason::TOLD_TO_VERIFY, {chosen != 0 ? chosen : repair_from}));
   }
-  *answer.mutable_disks()->add_items() =
-      to_named_disk(vm, std::max(0, index_of_disk(vm, request.name())));
+  if (vm.disks().empty())  // the last one was detached during the verification
+    answer.mutable_done();
+  else
+    *answer.mutable_disks()->add_items() =
+        to_named_disk(vm, std::max(0, index_of_disk(vm, request.name())));
   w.vms_and_nodes.put_vm(std::move(vm));
 }
 

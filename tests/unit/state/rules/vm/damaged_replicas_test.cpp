@@ -61,6 +61,19 @@ TEST_P(damaged_replica, a_report_that_a_repair_has_overtaken_marks_nothing) {
   EXPECT_TRUE(disk("db").differs());
 }
 
+TEST_P(damaged_replica, a_verification_can_be_aborted_after_the_last_disk_was_detached) {
+  create_vm("web", 0, 'c');
+  create_disk("data");
+  ASSERT_EQ(attach("data", "web").message(), "");
+  run_in_sync("web");
+  ASSERT_EQ(execute("disk_verify { name: 'data' }").message(), "");
+  stop("web");
+  ASSERT_EQ(detach("data").message(), "");
+  ASSERT_TRUE(f.vm("web").has_verifying() && f.vm("web").disks().empty());
+  EXPECT_EQ(code_of(execute("disk_verify { name: 'web' abort: true }")), errc::ok);
+  EXPECT_FALSE(f.vm("web").has_verifying());
+}
+
 TEST_P(damaged_replica, a_failover_chooses_the_sound_one) {
   report_damage(damaged);
   f.node_down(1, 100);
