@@ -142,9 +142,10 @@ void shift_timers(machine::tables& t, const timer_shift& shift) {
     all.put_disk(std::move(disk));
   });
   all.publish()->nodes.for_each([&](const node_usage& n) {
-    if (n.info->awaited_until_ms() == 0 && n.info->purges().empty()) return;
+    if (n.info->awaited_until_ms() == 0 && n.info->purges().empty() && !n.info->draining()) return;
     pb::Node node = *n.info;
     node.set_awaited_until_ms(shift.end(node.awaited_until_ms()));
+    node.set_draining_since_ms(shift(node.draining_since_ms()));
     for (auto& purge : *node.mutable_purges())
       purge.set_until_ms(shift.end(purge.until_ms(), purge.time_ms()));
     all.put_node(std::move(node));
