@@ -188,6 +188,11 @@ json operation_of(const route& r, const result_schemas& results) {
   if (auto name = r.spec->name(); !follows) out["x-command"] = std::move(name);
   if (const auto level = r.spec->declares.level) out["x-feature-level"] = *level;
   if (!r.reads) out["x-consequence"] = consequence_of(*r.spec);
+  if (r.spec->starts_task() && !r.has_file()) {
+    auto& task = out["x-task"] = json::object();
+    for (const auto& flag : cli::split_choices(r.spec->declares.has_steps_with))
+      task["only_with"].push_back(cli::key_of_flag(flag));
+  }
   if (r.has_file()) out["x-file-argument"] = r.file_at;
   out["parameters"] = r.reads || uploads ? parameters_of(r)
                                          : json::array({reference_to("parameters/IdempotencyKey")});

@@ -191,7 +191,7 @@ enum class asking : std::uint8_t {
   always,
   if_found,   // not if the dry run for its one VM finds no harm of the declared kind
   by_name,    // always, and the web UI has the user type a name
-  with_plan,  // its procedure asks, after it has shown a plan
+  with_plan,  // its procedure asks, after it has found out what would happen
 };
 
 /// The worst that a command can do. Every interface shows `sentence`, and what a dry run adds to it
@@ -199,7 +199,7 @@ enum class asking : std::uint8_t {
 struct consequence {
   harm kind = harm::none;
   std::string_view sentence = {};
-  std::string_view only_with = {};  // "--a|--b": without these flags, the command is harmless
+  std::string_view only_with = {};  // "--a|ID": without these flags and arguments, it is harmless
   std::string_view not_with = {};   // with one of these flags, it is harmless
   asking asks = asking::always;
   std::string_view question_end = {};  // follows the command in a terminal's question
@@ -240,6 +240,8 @@ struct contract {
   std::optional<std::uint32_t> level = {};
   std::string_view works_below_with = {};  // a flag with which `level` does not apply
   wait_spec wait = {};
+  /// "--a|--b": the result "StartedTask" is a task with steps only with one of these flags.
+  std::string_view has_steps_with = {};
   /// The index of the file argument that is the body of a request, or of a response.
   std::optional<std::size_t> upload = {};
   std::optional<std::size_t> download = {};
@@ -266,6 +268,7 @@ struct contract {
   contract followed_by(decltype(wait_spec::follow) follow) {
     return with({.work = long_work::returns, .follow = follow});
   }
+  contract in_steps_with(std::string_view flags) { return set(has_steps_with, flags); }
   contract uploads(std::size_t argument) { return set(upload, argument); }
   contract downloads(std::size_t argument) { return set(download, argument); }
 
@@ -293,6 +296,8 @@ struct command_spec {
 
   /// Returns the full name, such as "vm create" or "help".
   [[nodiscard]] std::string name() const;
+  /// Returns true if --no-wait can answer with a task, which a program then follows.
+  [[nodiscard]] bool starts_task() const { return declares.result.ends_with("|StartedTask"); }
 };
 
 /// Returns true if help lists the command under "tools" instead of under its resource.

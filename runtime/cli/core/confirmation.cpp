@@ -24,6 +24,30 @@ pb::Consequences found_in(const command_result& tried) {
   return out;
 }
 
+/// Returns the command as it will run. `names` stands for the VMs of a batch, however they were
+/// selected.
+std::string command_text(const invocation& inv, const std::string& names) {
+  auto out = inv.spec->name();
+  if (!names.empty()) out += " " + names;
+  for (std::size_t i = 0; names.empty() && i < inv.args.size(); ++i)
+    out += " " + quote_word(inv.args[i]);
+  for (const auto& [flag, values] : inv.flags) {
+    if (flag == "-o" || (!names.empty() && flag == selector_flag(inv))) continue;
+    const auto spec = std::ranges::find(inv.spec->flags, flag, &flag_spec::name);
+    if (spec != inv.spec->flags.end() && spec->value.empty())
+      out += " " + flag;
+    else
+      for (const auto& value : values) out += " " + flag + " " + quote_word(value);
+  }
+  return printable(out);
+}
+
+task::step question_after(std::string lines, const invocation& inv, const std::string& names) {
+  lines += "Run `" + command_text(inv, names) + "`" +
+           std::string{inv.spec->declares.causes.question_end} + "?";
+  return {.what = task::step::kind::ask, .question = std::move(lines)};
+}
+
 class confirmation final : public procedure {
  public:
   confirmation(const procedure_plan& plan, std::vector<invocation> each, std::string names)
@@ -74,16 +98,7 @@ class confirmation final : public procedure {
     auto text = consequences_text(inv_, result_of_each(tried_));
     if (declared.details != nullptr && !tried_.empty() && tried_[0].ok())
       text += declared.details(tried_[0]);
-    text += "Run `" + command_text() + "`" + std::string{declared.question_end} + "?";
-    return {.what = task::step::kind::ask, .question = std::move(text)};
-  }
-
-  [[nodiscard]] std::string command_text() const {
-    auto out = inv_.spec->name();
-    if (!names_.empty()) out += " " + names_;
-    for (std::size_t i = 0; names_.empty() && i < inv_.args.size(); ++i) out += " " + inv_.args[i];
-    const auto in = inv_.value(tenant.name).value_or(std::string{default_tenant});
-    return printable(in == default_tenant ? out : out + " --tenant " + in);
+    return question_after(std::move(text), inv_, names_);
   }
 
   const invocation inv_;
@@ -99,7 +114,10 @@ class confirmation final : public procedure {
 harm declared_harm(const invocation& inv) {
   const auto& declared = inv.spec->declares.causes;
   const auto has_any = [&](std::string_view flags) {
-    return std::ranges::any_of(split_choices(flags), [&](const auto& f) { return inv.has(f); });
+    return std::ranges::any_of(split_choices(flags), [&](const std::string& word) {
+      const auto given = inv.spec->args.first(std::min(inv.spec->args.size(), inv.args.size()));
+      return inv.has(word) || std::ranges::contains(given, word, &arg_spec::name);
+    });
   };
   const bool applies =
       (declared.only_with.empty() || has_any(declared.only_with)) && !has_any(declared.not_with);
@@ -128,9 +146,19 @@ bool takes_yes(const command_spec& command) {
   return std::ranges::contains(command.flags, yes.name, &flag_spec::name);
 }
 
+bool may_ask(const invocation& inv) {
+  return !inv.is_confirmed && takes_yes(*inv.spec) && !inv.has(yes.name) && !inv.has("--dry-run");
+}
+
 bool needs_confirmation(const invocation& inv) {
-  return !inv.is_confirmed && takes_yes(*inv.spec) && !inv.has(yes.name) && !inv.has("--dry-run") &&
-         declared_harm(inv) != harm::none && inv.spec->declares.causes.asks != asking::with_plan;
+  return may_ask(inv) && declared_harm(inv) != harm::none &&
+         inv.spec->declares.causes.asks != asking::with_plan;
+}
+
+task::step ask_about(const invocation& inv, const std::vector<std::string>& findings) {
+  auto text = consequences_text(inv, {});
+  for (const auto& one : findings) text += printable(one) + "\n";
+  return question_after(std::move(text), inv, {});
 }
 
 std::unique_ptr<procedure> make_confirmation(const procedure_plan& plan,

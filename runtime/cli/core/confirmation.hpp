@@ -29,8 +29,13 @@ struct consequences {
 
 /// Returns true if the command asks a person first: it has the flag --yes.
 [[nodiscard]] bool takes_yes(const command_spec& command);
+/// Returns true if a person is there, and has not answered in advance.
+[[nodiscard]] bool may_ask(const invocation& inv);
 /// Returns true if this run of the command has consequences that nobody has confirmed yet.
 [[nodiscard]] bool needs_confirmation(const invocation& inv);
+
+/// Asks for a procedure that has read what the command would do. `findings` are lines about that.
+[[nodiscard]] task::step ask_about(const invocation& inv, const std::vector<std::string>& findings);
 
 /// Tries the command, and asks. It changes nothing, and succeeds if the command is to run. For
 /// several VMs, `names` has them all and `each` the commands for the first few.

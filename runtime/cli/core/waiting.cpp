@@ -155,7 +155,7 @@ std::vector<flag_spec> with_wait_flags(const command_spec& c) {
   std::vector<flag_spec> out{c.flags.begin(), c.flags.end()};
   const auto add = [&](std::string_view name, std::string_view help) {
     // The API has --no-wait if the command declares the result that it then has.
-    const bool is_in_api = name == "--no-wait" && c.declares.result.ends_with("|StartedTask");
+    const bool is_in_api = name == "--no-wait" && c.starts_task();
     if (std::ranges::count(out, name, &flag_spec::name) == 0)
       out.push_back({.name = name,
                      .help = help,

@@ -212,7 +212,7 @@ class TwoClusters(Restores):
             self.addCleanup(client.kill)
             os.close(follower)
             shown = b""
-            while b"Restore the older backup" not in shown:
+            while not re.search(rb"newer backup.*Run `backup restore .*`\?", shown, re.S):
                 shown += terminal.read(4096)
             terminal.write(answer + b"\n")
             return client.wait(TIMEOUT), shown.decode()

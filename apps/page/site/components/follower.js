@@ -16,18 +16,6 @@ const STEP_STYLES = {
   failed: ['bad', 'warning'],
 };
 
-/** Says for which parameters a command starts a task with steps, which is then followed instead of waited for. */
-const STARTS_TASK = {
-  'snapshot restore': () => true,
-  'backup restore': values => values.restart || values.all || values.label || values.tenant && !values.vm,
-  'node drain': () => true,
-  'cluster rebalance': values => values.apply,
-  'cluster remove': values => !values.no_drain,
-  'cluster power-off': values => !values.cancel,
-};
-export const TASK_COMMANDS = Object.keys(STARTS_TASK);
-export const startsTask = (name, values) => !values.dry_run && STARTS_TASK[name]?.(values);
-
 /** Calls `onChange` with the task until it has ended. Throws unless it has succeeded. It outlasts an outage. */
 export async function follow(id, onChange) {
   for (let hasSteps = false; ;) {

@@ -9,7 +9,7 @@ import { consequencesView, namesIn, tryAll } from './consequences.js';
 import { openDialog } from './dialog.js';
 import { errorNotice } from './error_notice.js';
 import { HASHED, fieldOfFailure, fieldView, isPassword, labelOf, typedOf, valueOf } from './fields.js';
-import { TASK_COMMANDS, followerView, stepsView } from './follower.js';
+import { followerView, stepsView } from './follower.js';
 import { icon } from './icons.js';
 import { sentenceView } from './message.js';
 import { hasContent, resultView } from './result.js';
@@ -43,7 +43,7 @@ const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'cluster maintain', 'p
 export function openForm(name, options = {}) {
   const command = commands.get(name);
   const { targets = [{}], values = {}, without = [] } = options;
-  const omitted = [...without, ...TASK_COMMANDS.includes(name) ? ['wait', 'no_wait'] : []];
+  const omitted = [...without, ...command.task ? ['wait', 'no_wait'] : []];
   const fields = command.fields.filter(field => !targets.some(target => field.name in target) &&
     !omitted.includes(field.name));
   const first = options.first ? named(fields, options.first)

@@ -1,14 +1,14 @@
 // Sends commands and reports their results as notifications.
 import { change, download, newIdempotencyKey, read, upload } from '../data/api.js';
 import { fullName } from '../data/cluster.js';
-import { commandLine, commands } from '../data/commands.js';
+import { commandLine, commands, startsTask } from '../data/commands.js';
 import { onCommandSent } from '../data/connection.js';
 import { plural } from '../lib/format.js';
 import { navigate, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { commandBox } from './command_box.js';
 import { errorNotice } from './error_notice.js';
-import { follow, startsTask } from './follower.js';
+import { follow } from './follower.js';
 import { messageView } from './message.js';
 import { toast } from './toasts.js';
 import { badge } from './widgets.js';

@@ -32,10 +32,10 @@ function commandOf(words, method, operation) {
   const members = method === 'post' ? membersOfBody(operation)
     : operation.parameters.map(one => ({ ...one.schema, ...one }));
   const fields = members.filter(one => !one['x-api-only']).map(one => fieldOf(one));
-  const consequence = operation['x-consequence'];
+  const { 'x-consequence': consequence, 'x-task': task } = operation;
   const hasDryRun = members.some(one => one['x-api-only'] && one.name === 'dry_run');
   if (fileAt === undefined) {
-    return { name: words, words, summary, reads: method === 'get', fields, consequence, hasDryRun };
+    return { name: words, words, summary, reads: method === 'get', fields, consequence, task, hasDryRun };
   }
   const file = method === 'put' ? 'upload' : 'download';
   if (file === 'upload') fields.unshift({ ...fieldOf({ name: 'file', required: true }), isUpload: true });
@@ -71,13 +71,21 @@ function fieldOf(member) {
   };
 }
 
+function appliesTo(values, declared) {
+  const hasAny = names => names.some(one => values[one]);
+  return (!declared.only_with || hasAny(declared.only_with)) && !hasAny(declared.not_with ?? []);
+}
+
+/** Returns true if the command may answer with a task that has steps, which is then followed instead of waited for. */
+export function startsTask(name, values) {
+  const { task } = commands.get(name);
+  return Boolean(task) && !values.dry_run && appliesTo(values, task);
+}
+
 /** Returns what the command declares that it stops or destroys, or null if it is harmless with these parameters. */
 export function declaredHarm(name, values = {}) {
   const declared = commands.get(name)?.consequence;
-  const hasAny = names => names.some(one => values[one]);
-  const applies = declared?.sentence && (!declared.only_with || hasAny(declared.only_with)) &&
-    !hasAny(declared.not_with ?? []);
-  return applies ? declared : null;
+  return declared?.sentence && appliesTo(values, declared) ? declared : null;
 }
 
 export const destroys = (name, values = {}) => declaredHarm(name, values)?.kind === 'destroys';

@@ -15,6 +15,7 @@
 #include "runtime/cli/commands/data/restore_trial.hpp"
 #include "runtime/cli/commands/data/vm_backup.hpp"
 #include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/confirmation.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/task_follower.hpp"
 
@@ -197,11 +198,8 @@ class backup_fetch final : public procedure {
     }
     fetch_ = trial_->fetch_for(planned);
     if (newer_.empty()) return start_job();
-    auto next =
-        inv_.has("--cluster")
-            ? start_job()
-            : task::step{.what = task::step::kind::ask,
-                         .question = "Restore the older backup, from " + fetch_.taken() + "?"};
+    if (may_ask(inv_) && !inv_.has("--cluster")) return ask_about(inv_, {newer_});
+    auto next = start_job();
     next.note = newer_;
     return next;
   }

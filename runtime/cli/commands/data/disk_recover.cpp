@@ -10,6 +10,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/confirmation.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 
@@ -108,9 +109,8 @@ class disk_recovery final : public procedure {
       return listed;
     }
     choose_from(items->found);
-    if (who_ != caller::person || inv_.has("--yes") || chosen_.empty() || chosen_[0].nodes.empty())
-      return recover_next(now);
-    return {.what = task::step::kind::ask, .question = question()};
+    if (!may_ask(inv_) || chosen_.empty() || chosen_[0].nodes.empty()) return recover_next(now);
+    return ask_about(inv_, findings());
   }
 
   /// The cluster explains why an ID that is not listed cannot be recovered.
@@ -124,20 +124,21 @@ class disk_recovery final : public procedure {
     if (!id.empty()) chosen_.front().ids = {id};
   }
 
-  [[nodiscard]] std::string question() const {
-    std::string out;
+  [[nodiscard]] std::vector<std::string> findings() const {
+    std::vector<std::string> out;
     for (const auto& row : chosen_) {
       const auto networks = inv_.value("--network").value_or(comma_list(row.networks));
-      out += std::string{row.is_vm ? "VM " : "disk "} +
-             std::string{inv_.value("--as").value_or(row.name)} + ": tenant " +
-             std::string{inv_.value("--tenant").value_or(row.tenant)} +
-             (row.networks.empty() ? "" : ", network " + std::string{networks}) +
-             (row.nodes_up == 0   ? "; none of its replicas is on a node that is up\n"
-              : row.nodes_up == 1 ? "; only one replica was found on a node that is up, and it may "
-                                    "be out of date\n"
-                                  : "\n");
+      out.push_back(std::string{row.is_vm ? "VM " : "disk "} +
+                    std::string{inv_.value("--as").value_or(row.name)} + ": tenant " +
+                    std::string{inv_.value("--tenant").value_or(row.tenant)} +
+                    (row.networks.empty() ? "" : ", network " + std::string{networks}) +
+                    (row.nodes_up == 0 ? "; none of its replicas is on a node that is up"
+                     : row.nodes_up == 1
+                         ? "; only one replica was found on a node that is up, and it may "
+                           "be out of date"
+                         : ""));
     }
-    return for_terminal(out) + "Is that right, and does none of this run anywhere else?";
+    return out;
   }
 
   task::step recover_next(task_clock now) {
@@ -268,16 +269,22 @@ json found_json(const std::vector<found_row>& rows) {
 }
 
 command_spec disk_recover_command() {
-  return {"disk",
-          "recover",
-          recover_args,
-          recover_flags,
-          "list disks that the cluster does not know, or recreate a VM from them",
-          "disk recover --all",
-          contract::log_entry(harmless, "Vm|Disk|FoundDisks|EachVm"),
-          action::request,
-          disk_recover,
-          make_disk_recovery};
+  return {
+      "disk",
+      "recover",
+      recover_args,
+      recover_flags,
+      "list disks that the cluster does not know, or recreate a VM from them",
+      "disk recover --all",
+      contract::log_entry(
+          destroys("With an ID or --all, the cluster takes the files over, and overwrites older "
+                   "replicas that turn up later. The VMs must not run anywhere else.")
+              .with("ID|--all")
+              .asked(asking::with_plan),
+          "Vm|Disk|FoundDisks|EachVm"),
+      action::request,
+      disk_recover,
+      make_disk_recovery};
 }
 
 }  // namespace blixard::cli

@@ -23,6 +23,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/site_trial.hpp"
 #include "runtime/cli/commands/data/vm_backup.hpp"
+#include "runtime/cli/core/confirmation.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/task_follower.hpp"
 
@@ -208,8 +209,8 @@ class site_restore final : public procedure {
   task::step on_all_manifests(task_clock now) {
     plan_->select(now.wall_ms);
     const auto has_newer = [](const site_vm& vm) { return !vm.newer.empty(); };
-    if (!is_dry_run() && !inv_.has("--cluster") && std::ranges::any_of(plan_->vms, has_newer))
-      return {.what = task::step::kind::ask, .question = "Restore the older backups?"};
+    if (may_ask(inv_) && !inv_.has("--cluster") && std::ranges::any_of(plan_->vms, has_newer))
+      return ask_about(inv_, {});  // the plan's warnings name those backups, and come first
     return ask_for(stage::networks, &pb::Query::mutable_network_list);
   }
 

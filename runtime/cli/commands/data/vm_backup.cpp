@@ -350,9 +350,11 @@ const resource& backup_resource() {
                     contract::change(
                         destroys("With --replace, the VM stops and gets the backup's disks. Its "
                                  "present ones are kept as a snapshot, unless they are lost.")
-                            .with("--replace"),
+                            .with("--replace")
+                            .asked(asking::with_plan),
                         "Vm|Disk|EachVm|Done|StartedTask")
                         .waits()
+                        .in_steps_with("--restart|--all|--label")
                         .uploads(0),
                     action::request, backup_restore, make_backup_restore},
                    {"backup", "test", test_args, test_flags,

@@ -118,6 +118,7 @@ inline constexpr std::array restore_flags{
               .help = "tenant of the VM; without FILE and --vm, like --all for this tenant",
               .kind = completes::name,
               .by_default = "default"},
+    flag_spec{.name = yes.name, .help = yes.help, .group = advanced_group, .offered = yes.offered},
     time_limit};
 
 inline constexpr std::array attach_flags{flag_spec{.name = "--of",

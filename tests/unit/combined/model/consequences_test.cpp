@@ -206,9 +206,10 @@ TEST(consequences, every_declaration_is_a_sentence_about_flags_that_exist) {
   for (const auto& spec : cli::command_table()) {
     const auto& declared = spec.declares.causes;
     EXPECT_EQ(declared.sentence.ends_with('.'), declared.kind != cli::harm::none) << spec.name();
-    for (const auto flags : {declared.only_with, declared.not_with})
+    for (const auto flags : {declared.only_with, declared.not_with, spec.declares.has_steps_with})
       for (const auto& flag : cli::split_choices(flags))
-        EXPECT_TRUE(std::ranges::contains(spec.flags, flag, &cli::flag_spec::name))
+        EXPECT_TRUE(std::ranges::contains(spec.flags, flag, &cli::flag_spec::name) ||
+                    std::ranges::contains(spec.args, flag, &cli::arg_spec::name))
             << spec.name() << " " << flag;
   }
 }

@@ -49,7 +49,10 @@ TEST_F(disk_recover_test, warns_if_fewer_than_two_replicas_are_on_nodes_that_are
   using ::testing::HasSubstr;
   EXPECT_THAT(questions, ::testing::ElementsAre(HasSubstr("none of its replicas is on a node"),
                                                 HasSubstr("only one replica was found"),
-                                                ::testing::Not(HasSubstr("replica"))));
+                                                ::testing::Not(HasSubstr("on a node"))));
+  EXPECT_THAT(questions.back(),
+              ::testing::StartsWith(std::string{inv.spec->declares.causes.sentence}));
+  EXPECT_THAT(questions.back(), ::testing::EndsWith("Run `disk recover " + inv.args[0] + "`?"));
 }
 
 }  // namespace
