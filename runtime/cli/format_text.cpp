@@ -1,7 +1,12 @@
 // Renders a command's result as text: short, aligned, with units, and with problems easy to spot.
 // Each resource defines the format of its own answers (resource.hpp).
+#include <algorithm>
 #include <set>
+#include <string>
+#include <utility>
+#include <vector>
 
+#include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
@@ -96,17 +101,58 @@ std::string done_text(const command_result& r, const invocation& inv) {
   return out + given_flags_text(inv) + "\n";
 }
 
+/// Returns what failures of the same kind share: the code, and the message without the VM's name
+/// and without numbers.
+std::string kind_of_failure(const command_result& r) {
+  auto text = " " + r.failure.message + " ";
+  const auto name = r.about.substr(r.about.rfind('/') + 1);
+  for (const auto& written : {"'" + name + "'", " " + name + " "})
+    if (const auto at = text.find(written); at != std::string::npos) {
+      text.erase(at, written.size());
+      break;
+    }
+  std::erase_if(text, [](char c) { return c >= '0' && c <= '9'; });
+  return std::string{to_string(r.failure.code)} + text;
+}
+
+/// Shows a few failures one by one, and of many the first of each kind.
+std::string each_failure_text(const std::vector<command_result>& each, const invocation* inv) {
+  constexpr std::size_t shown_max = 10;
+  struct failure_kind {
+    std::string key;
+    const command_result* first;
+    name_list others = {};
+  };
+  const auto failed =
+      static_cast<std::size_t>(std::ranges::count(each, false, &command_result::ok));
+  std::vector<failure_kind> kinds;
+  name_list unshown;
+  for (const auto& one : each) {
+    if (one.ok()) continue;
+    auto key = failed > shown_max ? kind_of_failure(one) : std::to_string(kinds.size());
+    if (const auto same = std::ranges::find(kinds, key, &failure_kind::key); same != kinds.end())
+      same->others.add(one.about);
+    else if (kinds.size() < shown_max)
+      kinds.push_back({std::move(key), &one});
+    else
+      unshown.add(one.about);
+  }
+  std::string out;
+  for (const auto& [key, first, others] : kinds)
+    out += render_failure(*first, inv) +
+           (others.empty() ? "" : for_terminal("likewise: " + others.text() + "\n"));
+  if (!unshown.empty()) out += for_terminal("other errors: " + unshown.text() + "\n");
+  if (failed < 2) return out;
+  return out + std::to_string(failed) + " of " + std::to_string(each.size()) + " failed" +
+         (failed > shown_max ? "; -o json has the error of each\n" : "\n");
+}
+
 }  // namespace
 
 std::string render_failure(const command_result& r, const invocation* inv) {
   const auto& e = r.failure;
   const auto& names = inv == nullptr ? invocation{}.names() : inv->names();
-  if (r.each) {
-    std::string all;
-    for (const auto& one : *r.each)
-      if (!one.ok()) all += render_failure(one, inv);
-    return all;
-  }
+  if (r.each) return each_failure_text(*r.each, inv);
   // Do not replace node IDs with names in `kv` errors: a key may look like "node 3".
   const bool has_nodes = inv != nullptr && inv->spec->group != "kv";
   std::string out = "error: ";

@@ -6,7 +6,7 @@
 //
 // Every VM is attempted, even if others fail. If any VM fails, the command fails with the first
 // VM's error. A task that has not started when the timeout expires is never sent, so it has no
-// effect.
+// effect. The default timeout starts anew whenever the cluster has answered for a VM.
 #include <algorithm>
 #include <limits>
 #include <map>
@@ -19,6 +19,7 @@
 #include "runtime/cli/core/confirmation.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/task_follower.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
 #include "runtime/describe/consequence_limit.hpp"
 
@@ -57,7 +58,7 @@ class vm_batch final : public procedure {
   }
 
   task::step start(task_clock now) override {
-    deadline_ = deadline(now, timeout_ms_);
+    deadline_ = deadline(now, timeout_ms_, inv_);
     return label_pages_ ? request_page(now) : confirm(now);
   }
 
@@ -73,6 +74,7 @@ class vm_batch final : public procedure {
     const bool done = label_pages_->take(r);
     const auto& found = label_pages_->page();
     if (!found.ok()) return finish_with(found);
+    deadline_.on_progress(now);
     for (const auto& vm : found.answer->vms().vms()) names_.push_back(vm.spec().name());
     if (names_.size() > items_max) return finish_with(too_many_vms_error());
     if (!done) return request_page(now);
@@ -135,7 +137,7 @@ class vm_batch final : public procedure {
     requests_.resize(requests_.size() + next.send.size());  // no task owns these
     if (next.what != kind::finish || !next.result->ok()) return next;
     confirmation_.reset();
-    deadline_ = deadline(now, timeout_ms_);  // the wait for the answer does not count
+    deadline_ = deadline(now, timeout_ms_, inv_);  // the wait for the answer does not count
     return start_more_tasks({.what = kind::send}, now);
   }
 
@@ -158,6 +160,7 @@ class vm_batch final : public procedure {
     if (s.what == kind::wait || s.wait_ms != 0) vm_task.timer_ms = now.mono_ms + s.wait_ms;
     if (s.what != kind::finish) return;
     results_[i] = std::move(*s.result);
+    if (results_[i].node && !is_worth_polling_again(results_[i])) deadline_.on_progress(now);
     results_[i].about = names_[i];
     results_[i].failure.hint = hint_of(results_[i].failure, &vm_task.work->shown());
     running_.erase(i);

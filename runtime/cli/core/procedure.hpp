@@ -70,6 +70,12 @@ class deadline {
  public:
   deadline() = default;
   deadline(task_clock now, std::uint32_t timeout_ms) : at_ms_(now.mono_ms + timeout_ms) {}
+  /// For a command on many objects: without --timeout, the time counts from its last progress.
+  deadline(task_clock now, std::uint32_t timeout_ms, const invocation& bulk)
+      : at_ms_(now.mono_ms + timeout_ms), renewal_ms_(bulk.has("--timeout") ? 0 : timeout_ms) {}
+  void on_progress(task_clock now) {
+    if (renewal_ms_ != 0) at_ms_ = now.mono_ms + renewal_ms_;
+  }
   /// Returns at least 1, so that a late request is still sent and answered.
   [[nodiscard]] std::uint32_t left_ms(task_clock now) const {
     return now.mono_ms < at_ms_ ? static_cast<std::uint32_t>(at_ms_ - now.mono_ms) : 1;
@@ -78,6 +84,7 @@ class deadline {
 
  private:
   std::uint64_t at_ms_ = 0;
+  std::uint32_t renewal_ms_ = 0;
 };
 
 /// Iterates over all pages of `vm list` or `node list`. Only the current page is kept, because a

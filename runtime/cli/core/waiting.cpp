@@ -29,7 +29,7 @@ class vm_follower final : public procedure {
   }
 
   task::step start(task_clock now) override {
-    deadline_ = deadline{now, limit_ms_};
+    deadline_ = deadline{now, limit_ms_, inv_};
     return wait_for_next(now);
   }
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
@@ -67,7 +67,10 @@ class vm_follower final : public procedure {
     if (s.what != task::step::kind::finish) return s;
     auto& vm = vms_[next_++];
     vm.failure = std::move(s.result->failure);
-    if (!vm.ok()) vm.failure.message = "the command was applied, but " + vm.failure.message;
+    if (vm.ok())
+      deadline_.on_progress(now);
+    else
+      vm.failure.message = "the command was applied, but " + vm.failure.message;
     if (s.result->answer && s.result->answer->has_vm()) {
       auto now_shown = std::make_shared<pb::Answer>(*s.result->answer);
       if (vm.answer && vm.answer->has_rescue()) {
@@ -84,9 +87,9 @@ class vm_follower final : public procedure {
       vms_.front().about.clear();
       return std::move(vms_.front());
     }
-    const auto failed = std::ranges::find_if_not(vms_, &command_result::ok);
-    if (failed != vms_.end()) applied_.failure = failed->failure;
-    applied_.each = std::make_shared<const std::vector<command_result>>(std::move(vms_));
+    auto all = result_of_each(std::move(vms_));
+    applied_.failure = std::move(all.failure);
+    applied_.each = std::move(all.each);
     return std::move(applied_);
   }
 

@@ -205,6 +205,51 @@ TEST_F(procedure_test, time_at_a_prompt_does_not_count_towards_the_timeout) {
   EXPECT_EQ(left_ms, 10'000u);
 }
 
+TEST_F(procedure_test, a_question_shows_the_command_as_it_will_run) {
+  const auto node = [](const request&) { return pb::Answer{}; };
+  EXPECT_TRUE(run("cluster remove 1 --no-drain -o json", node).ok());
+  EXPECT_THAT(
+      questions.at(0),
+      ::testing::EndsWith("Run `cluster remove 1 --no-drain`, and remove the node permanently?"));
+  EXPECT_TRUE(run("vm delete a b --now --tenant shop", node).ok());
+  EXPECT_THAT(questions.at(1), ::testing::EndsWith("Run `vm delete a, b --now --tenant shop`?"));
+}
+
+TEST_F(procedure_test, the_default_timeout_of_a_batch_counts_from_its_last_progress) {
+  const auto slow_node = [&](errc code) {
+    return [this, code](const request&) {
+      now_ms += 100;
+      pb::Answer a;
+      a.set_node(1);
+      a.set_error(static_cast<std::uint32_t>(code));
+      return a;
+    };
+  };
+  const auto last_outcome = [&](const std::string& flags, errc code) {
+    return run("vm stop v{1..300}" + flags, slow_node(code)).each->back().failure.code;
+  };
+  EXPECT_EQ(last_outcome("", errc::ok), errc::ok);
+  EXPECT_EQ(last_outcome("", errc::not_found), errc::not_found);
+  EXPECT_EQ(last_outcome("", errc::no_leader), errc::cancelled);
+  EXPECT_EQ(last_outcome(" --timeout 10", errc::ok), errc::cancelled);
+}
+
+TEST_F(procedure_test, many_failures_are_summed_up_by_their_kind) {
+  std::vector<command_result> each(1);
+  const auto fail = [&](const std::string& name, errc code, const std::string& message) {
+    each.emplace_back(result_of(make_error(code, message))).about = name;
+  };
+  for (char c = 'a'; c <= 'z'; ++c) fail({c}, errc::not_found, std::string{"no VM '"} + c + "'");
+  fail("late", errc::cancelled, "not attempted");
+  EXPECT_EQ(
+      render_failure(result_of_each(each), nullptr),
+      "error: a: no VM 'a' (not_found)\nlikewise: b, c, d, e, f and 20 more\n"
+      "error: late: not attempted (cancelled)\n27 of 28 failed; -o json has the error of each\n");
+  for (char c = 'A'; c <= 'J'; ++c) fail({'x', c}, errc::conflict, {c});
+  EXPECT_THAT(render_failure(result_of_each(each), nullptr),
+              HasSubstr("error: xH: H (conflict)\nother errors: xI, xJ\n37 of 38 failed"));
+}
+
 TEST_F(procedure_test, names_and_labels_are_mutually_exclusive) {
   const auto unused_node = [](const request&) -> pb::Answer {
     throw std::logic_error("unexpected request");
