@@ -102,10 +102,15 @@ void fill_screen(const cli::command_result& r, const cli::invocation& inv) {
 /// Prints a result and returns its exit code.
 int print_result(const cli::command_result& r, const cli::invocation* inv, bool json) {
   // Write errors are detected when the program exits.
-  if (json)
-    (void)write_out(cli::render_json(r, inv) + "\n");
-  else if (inv != nullptr)
+  if (json) {
+    const auto whole = cli::write_json(r, inv, [](const std::string& piece) {
+      std::fwrite(piece.data(), 1, piece.size(), stdout);
+    });
+    (void)write_out("\n");
+    if (!whole) return print_result(cli::result_of(whole.error()), nullptr, json);
+  } else if (inv != nullptr) {
     (void)write_out(result_text(r, *inv));
+  }
   if (!json && !r.ok()) std::fputs(cli::render_failure(r, inv).c_str(), stderr);
   if (auto errors = json ? std::string{} : cli::guest_stderr_text(r); !errors.empty()) {
     if (::isatty(STDERR_FILENO) == 1) errors = for_terminal(errors);
@@ -146,6 +151,7 @@ int run_one(client::client& client, cli::invocation inv, const std::string& outp
     return print_result(cli::result_of(ok.error()), &inv,
                         inv.value("-o").value_or(output) == "json");
   inv.is_confirmed = inv.is_confirmed || ::isatty(STDIN_FILENO) != 1;
+  inv.is_only_for_json = inv.value("-o").value_or(output) == "json";
   cli::task task(inv, {}, 10'000);
   auto shown = task.shown();  // copied, because the task is moved into the driver
   const bool json = shown.value("-o").value_or(output) == "json";

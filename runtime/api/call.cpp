@@ -64,6 +64,7 @@ class call final : public exchange {
   }
 
   void begin() {
+    command().is_only_for_json = true;
     if (command().has("--wait") && command().spec->group == "disk" && !command().has("--timeout"))
       command().flags["--timeout"] = {std::to_string(default_wait_ms) + "ms"};
     resolve_nodes(
@@ -132,17 +133,20 @@ class call final : public exchange {
     cancel_all();
     has_ended_ = true;
     if (file_ && file_->is_open()) return file_->close(r.ok());
-    auto answer = answer_for(r);
+    auto response = response_to(*plan_.matched_route, plan_.parsed, r);
+    if (response->bytes() != 0 && !plan_.on_end)  // an idempotency key stores the whole response
+      return client_.answer_in_pieces(std::move(response));
+    auto answer = answer_for(r, *response);
     if (plan_.on_end) plan_.on_end(r, answer);
     client_.answer(answer);
   }
 
   /// Builds the response. Session errors name an internal client ID, so they are reworded in terms
   /// of the Idempotency-Key.
-  [[nodiscard]] http_answer answer_for(const command_result& r) const {
+  [[nodiscard]] http_answer answer_for(const command_result& r, long_response& usual) const {
     const auto& session = plan_.op.client;
     if (session.empty() || r.failure.message.find(session) == std::string::npos)
-      return answer_to(*plan_.matched_route, plan_.parsed, r);
+      return whole_of(usual);
     if (r.failure.code == errc::conflict) return key_reused_response();
     return failure(make_error(r.failure.code,
                               "this Idempotency-Key has expired: its response is no longer stored",

@@ -55,6 +55,7 @@ connection::connection(server_shared& shared, std::uint64_t id, const net::addre
 
 connection::~connection() {
   release_request();
+  release_long_response();
   loop_.unwatch(stream_->fd());
   shared_.gateway.waiting_bytes -= out_.size();
 }
@@ -66,7 +67,7 @@ bool connection::is_exchanging() const noexcept {
 }
 
 std::optional<std::uint64_t> connection::idle_since_ms() const {
-  return is_exchanging() ? std::nullopt : std::optional{phase_start_ms_};
+  return is_exchanging() || long_ ? std::nullopt : std::optional{phase_start_ms_};
 }
 
 void connection::enter(phase next) {
@@ -129,6 +130,15 @@ bool connection::advance() {
       if (unsent() != waiting) return true;
       break;
     }
+    case phase::long_head:
+    case phase::long_body:
+      if (unsent() != 0) return false;
+      if (std::exchange(has_had_turn_, true)) {  // let other clients go between two pieces
+        wake_at(0);
+        return false;
+      }
+      phase_ == phase::long_head ? send_long_head() : send_piece();
+      return true;
     case phase::closing:
       if (unsent() != 0) return false;
       tls_buffered_ = stream_->finish_writing();
@@ -386,6 +396,47 @@ void connection::answer(const http_answer& response) {
   // An exchange may be the caller, so it is destroyed later, in advance().
   if (incoming_) release_request();
   enter(keeps_alive_ ? phase::head : phase::closing);
+}
+
+void connection::answer_in_pieces(std::unique_ptr<long_response> response) {
+  if (shared_.list_bytes >= shared_.limits.lists_max_bytes() && response->may_be_refused())
+    return answer(failure(overloaded_error("this node is sending too many long lists")));
+  long_ = std::move(response);
+  shared_.list_bytes += long_->bytes();
+  enter(phase::long_head);
+}
+
+void connection::send_long_head() {
+  auto head = long_->head();
+  if (!head) return;
+  if (!head->body.empty()) {
+    release_long_response();
+    return answer(*head);
+  }
+  log_request(head->status);
+  keeps_alive_ = keeps_alive_ && accepts_chunks_;
+  // Without a type of its own, the head gets no Content-Length.
+  head->headers += "Content-Type: " + std::string{std::exchange(head->content_type, {})} + "\r\n";
+  if (accepts_chunks_) head->headers += "Transfer-Encoding: chunked\r\n";
+  write(encode_http_answer(*head, keeps_alive_, true));
+  if (!std::exchange(wants_head_only_, false)) return enter(phase::long_body);
+  release_long_response();
+  enter(keeps_alive_ ? phase::head : phase::closing);
+}
+
+void connection::send_piece() {
+  const auto piece = long_->next();
+  if (!piece) return enter(phase::closed);
+  if (!piece->empty()) write(accepts_chunks_ ? http_chunk(*piece) : *piece);
+  if (!long_->has_ended()) return;
+  if (accepts_chunks_) write(http_chunk({}));
+  release_long_response();
+  enter(keeps_alive_ ? phase::head : phase::closing);
+}
+
+void connection::release_long_response() {
+  shared_.list_bytes -= list_bytes();
+  long_.reset();
 }
 
 void connection::refuse(const error& why, int status) {

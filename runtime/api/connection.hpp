@@ -2,6 +2,7 @@
 //
 //    ┌──────────────────────────────────────────────────────┐
 //    └─► head ─► authentication ─► body ─► exchange ─► answer ─► closing
+//                                              │   or pieces      ▲
 //                                              └─► stream ────────┘
 //
 // The next request is not parsed until the previous response has been sent, so a connection holds
@@ -40,6 +41,7 @@ struct server_shared {
   std::vector<char> scratch = std::vector<char>(net::byte_stream::read_min_bytes);
   std::size_t body_bytes = 0;  // total size of incomplete request bodies
   std::size_t streams = 0;
+  std::size_t list_bytes = 0;  // held by long responses
 };
 
 class connection final : net::io_handler, client_end {
@@ -62,6 +64,9 @@ class connection final : net::io_handler, client_end {
     return out_.size() - out_written_ + tls_buffered_;
   }
   [[nodiscard]] std::uint64_t unsent_since_ms() const noexcept { return unsent_since_ms_; }
+  /// Returns the memory that a long response holds, or 0.
+  [[nodiscard]] std::size_t list_bytes() const { return long_ ? long_->bytes() : 0; }
+  [[nodiscard]] std::uint64_t phase_start_ms() const noexcept { return phase_start_ms_; }
 
  private:
   enum class phase : std::uint8_t {
@@ -70,6 +75,8 @@ class connection final : net::io_handler, client_end {
     body,
     exchange,
     stream,
+    long_head,
+    long_body,
     closing,
     draining,
     closed
@@ -86,6 +93,7 @@ class connection final : net::io_handler, client_end {
 
   void on_io(std::uint32_t events) noexcept override;
   void answer(const http_answer& response) override;
+  void answer_in_pieces(std::unique_ptr<long_response> response) override;
   void open_stream(const http_answer& head) override;
   void write(std::string_view bytes) override;
   void end_stream() override { enter(phase::closing); }
@@ -106,6 +114,9 @@ class connection final : net::io_handler, client_end {
   [[nodiscard]] bool read_body();
   void begin_exchange();
   void release_request();
+  void send_long_head();
+  void send_piece();
+  void release_long_response();
   void refuse(const error& why, int status = 0);
   void drop(const error& why, int status = 0);  // refuses, and counts the connection as dropped
   void watch();
@@ -126,6 +137,7 @@ class connection final : net::io_handler, client_end {
   std::unique_ptr<incoming_request> incoming_;
   std::string request_line_;            // for the log, until the request is answered
   std::unique_ptr<exchange> exchange_;  // declared after port_, so destroyed first
+  std::unique_ptr<long_response> long_;
   std::string in_;
   std::string out_;
   std::size_t out_written_ = 0;   // bytes of out_ already written
@@ -136,7 +148,7 @@ class connection final : net::io_handler, client_end {
   std::uint32_t epoll_events_ = 0;
   phase phase_ = phase::head;
   bool awaits_first_request_ = true;  // no request received yet
-  bool has_had_turn_ = false;         // this call of proceed() has begun a request
+  bool has_had_turn_ = false;         // this call of proceed() has begun a request or made a piece
   bool keeps_alive_ = false;
   bool accepts_chunks_ = true;
   bool wants_head_only_ = false;

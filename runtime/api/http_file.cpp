@@ -1,7 +1,6 @@
 #include "runtime/api/http_file.hpp"
 
 #include <algorithm>
-#include <sstream>
 #include <utility>
 
 #include "runtime/api/responses.hpp"
@@ -55,12 +54,7 @@ bool http_file::has_capacity() {
 
 void http_file::write(std::string_view bytes) {
   if (bytes.empty()) return;  // an empty chunk would end the body
-  if (!is_chunked_) return client_.write(bytes);
-  std::ostringstream size;
-  size << std::hex << bytes.size() << "\r\n";
-  client_.write(size.str());
-  client_.write(bytes);
-  client_.write("\r\n");
+  is_chunked_ ? client_.write(http_chunk(bytes)) : client_.write(bytes);
 }
 
 bool http_file::has_moved() const {
@@ -75,7 +69,7 @@ bool http_file::has_stalled() const {
 }
 
 void http_file::close(bool is_complete) {
-  if (is_complete && is_chunked_) client_.write("0\r\n\r\n");
+  if (is_complete && is_chunked_) client_.write(http_chunk({}));
   client_.end_stream();
 }
 

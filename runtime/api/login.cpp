@@ -44,7 +44,7 @@ class login_exchange final : public exchange {
 
   void on_opened(const cli::command_result& r) {
     if (!r.ok()) return client_.answer(failure(r.failure));
-    auto out = answer_to(whoami_, parse_query_request(whoami_, "").value(), caller_);
+    auto out = whole_of(*response_to(whoami_, parse_query_request(whoami_, "").value(), caller_));
     out.headers += session_.headers();
     client_.answer(out);
   }

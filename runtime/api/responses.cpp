@@ -2,11 +2,14 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <set>
+#include <utility>
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/resource.hpp"
+#include "runtime/cli/json_stream.hpp"
 
 namespace blixard::api {
 namespace {
@@ -43,6 +46,8 @@ class field_filter {
         filter_keys(item["result"]);
   }
 
+  [[nodiscard]] bool has_seen_all() const { return std::ranges::includes(seen_, wanted_); }
+
   [[nodiscard]] std::optional<error> unknown_field() const {
     const auto unknown =
         std::ranges::find_if(wanted_, [&](const auto& field) { return !seen_.contains(field); });
@@ -73,6 +78,66 @@ class field_filter {
 
   const std::set<std::string> wanted_;
   std::set<std::string> seen_;
+};
+
+class command_response final : public long_response {
+ public:
+  command_response(const route& r, const parsed_request& o, const cli::command_result& end)
+      : command_(o.command),
+        reads_(r.reads),
+        is_dry_run_(o.dry_run),
+        has_fields_(!command_.fields.empty() && (end.ok() || end.each)),
+        chosen_(command_.fields),
+        text_(end, &command_) {
+    auto& document = text_.document();
+    const bool has_other_revision = end.answer && end.answer->has_other_revision();
+    head_ = json_answer(has_other_revision ? 412 : status_of(end.failure.code), {});
+    head_.body.clear();
+    if (end.ok() && !is_dry_run_) head_.headers += etag_header(document["result"]);
+    add_error_headers(end.failure, head_);
+    if (has_fields_) choose_fields(document["result"]);
+    needs_dry_run_mark_ = is_dry_run_ && !document.contains("dry_run");
+  }
+
+  /// Some keys occur only in some items, so an unknown field is certain only after the last part.
+  std::optional<http_answer> head() override {
+    if (!has_fields_ || !reads_ || chosen_.has_seen_all()) return head_;
+    if (searched_parts_ == text_.parts().count()) {
+      const auto why = chosen_.unknown_field();
+      return why ? failure(*why) : head_;
+    }
+    auto part = text_.result_of_part(searched_parts_++);
+    if (!part) return failure(part.error());
+    choose_fields(*part);
+    return std::nullopt;
+  }
+
+  std::optional<std::string> next() override {
+    auto piece = text_.next([this](json& result) {
+      if (has_fields_) choose_fields(result);
+    });
+    if (!piece) return std::nullopt;
+    if (std::exchange(needs_dry_run_mark_, false)) piece->insert(1, "\"dry_run\":true,");
+    if (has_ended()) *piece += '\n';
+    return std::move(*piece);
+  }
+
+  [[nodiscard]] bool has_ended() const override { return text_.has_ended(); }
+  [[nodiscard]] std::size_t bytes() const override { return text_.parts().bytes(); }
+  [[nodiscard]] bool may_be_refused() const override { return reads_ || is_dry_run_; }
+
+ private:
+  void choose_fields(json& result) { chosen_.apply(result, text_.parts().whole().each != nullptr); }
+
+  const cli::invocation command_;
+  const bool reads_;
+  const bool is_dry_run_;
+  const bool has_fields_;
+  field_filter chosen_;
+  cli::json_stream text_;
+  http_answer head_;
+  std::size_t searched_parts_ = 0;
+  bool needs_dry_run_mark_ = false;
 };
 
 }  // namespace
@@ -135,21 +200,21 @@ http_answer failure(const error& e, int status) {
   return out;
 }
 
-http_answer answer_to(const route& r, const parsed_request& o, const cli::command_result& end) {
-  auto document = cli::json_of(end, &o.command);
-  const auto etag = end.ok() && !o.dry_run ? etag_header(document["result"]) : std::string{};
-  if (!o.command.fields.empty() && (end.ok() || end.each)) {
-    field_filter chosen(o.command.fields);
-    chosen.apply(document["result"], end.each != nullptr);
-    if (const auto why = chosen.unknown_field(); why && r.reads) return failure(*why);
+std::unique_ptr<long_response> response_to(const route& r, const parsed_request& o,
+                                           const cli::command_result& end) {
+  return std::make_unique<command_response>(r, o, end);
+}
+
+http_answer whole_of(long_response& response) {
+  auto out = response.head();
+  while (!out) out = response.head();
+  if (!out->body.empty()) return std::move(*out);
+  while (!response.has_ended()) {
+    const auto piece = response.next();
+    if (!piece) return failure(make_error(errc::internal, "cannot decode the node's answer"));
+    out->body += *piece;
   }
-  auto text = cli::json_text_of(document);
-  if (o.dry_run && !document.contains("dry_run")) text.insert(1, "\"dry_run\":true,");
-  const bool has_other_revision = end.answer && end.answer->has_other_revision();
-  auto out = json_answer(has_other_revision ? 412 : status_of(end.failure.code), std::move(text));
-  out.headers += etag;
-  add_error_headers(end.failure, out);
-  return out;
+  return std::move(*out);
 }
 
 }  // namespace blixard::api

@@ -132,6 +132,7 @@ class server::listener final : net::io_handler {
   void tick() {
     for (const auto& [id, c] : connections_) c->tick();
     drop_slow_readers(slow_reader_ms);
+    drop_slow_list_readers();
     if (connections_.empty()) loop_.cancel(std::exchange(tick_timer_, {}));
   }
 
@@ -163,9 +164,23 @@ class server::listener final : net::io_handler {
   void drop_slow_readers(std::uint64_t min_age_ms) {
     const auto now_ms = loop_.now_ns() / nanoseconds_per_ms;
     const auto backlog = [&](const connection& c) {
-      return now_ms - c.unsent_since_ms() >= min_age_ms ? c.unsent() : 0;
+      // Even the fastest reader of a long list nearly always has a piece waiting.
+      const auto age_ms = c.list_bytes() != 0 ? slow_reader_ms : min_age_ms;
+      return now_ms - c.unsent_since_ms() >= age_ms ? c.unsent() : 0;
     };
     while (gateway_.waiting_bytes >= gateway_.waiting_max_bytes && drop_heaviest(backlog)) {
+    }
+  }
+
+  /// Does the same while long lists fill their budget, because further ones are then refused.
+  void drop_slow_list_readers() {
+    const auto now_ms = loop_.now_ns() / nanoseconds_per_ms;
+    const auto held = [&](const connection& c) {
+      const bool is_slow = now_ms - c.unsent_since_ms() >= slow_reader_ms ||
+                           now_ms - c.phase_start_ms() >= options_.limits.answer_ms;
+      return c.unsent() != 0 && is_slow ? c.list_bytes() : 0;
+    };
+    while (shared_.list_bytes >= options_.limits.lists_max_bytes() && drop_heaviest(held)) {
     }
   }
 

@@ -1,7 +1,11 @@
 // Renders a command's result as JSON, one object per line. Fields may be added but never removed.
 // Each resource defines the format of its own answers (resource.hpp).
 #include <algorithm>
+#include <functional>
+#include <string>
+#include <utility>
 
+#include "messages/check.hpp"
 #include "runtime/cli/commands/cluster/event.hpp"
 #include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
@@ -10,6 +14,7 @@
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/quantities.hpp"
 #include "runtime/cli/core/resource.hpp"
+#include "runtime/cli/json_stream.hpp"
 #include "runtime/model/setting_warnings.hpp"
 
 namespace blixard::cli {
@@ -94,9 +99,8 @@ json result_json(const command_result& r, const invocation* inv) {
   return r.text.empty() ? json::object() : json{{"text", r.text}};
 }
 
-}  // namespace
-
-json json_of(const command_result& r, const invocation* inv) {
+/// The member "result" comes from `shown`, which is `r` or has fewer items.
+json answer_json(const command_result& r, const command_result& shown, const invocation* inv) {
   json out = json::object();
   out["op"] = op_name(r.failure.code);
   if (!r.ok()) out["error"] = error_json(r.failure, inv);
@@ -106,7 +110,7 @@ json json_of(const command_result& r, const invocation* inv) {
   // A rejected `vm create` still returns the per-node reasons. Other failures have no result.
   const bool has_result =
       r.each || (r.answer && r.answer->result_case() != pb::Answer::RESULT_NOT_SET);
-  if (r.ok() || has_result) out["result"] = result_json(r, inv);
+  if (r.ok() || has_result) out["result"] = result_json(shown, inv);
   if (r.task_id != 0 && has_result) out["result"]["task"] = r.task_id;
   if (!r.warnings.empty()) out["warnings"] = r.warnings;
   if (!r.notes.empty()) out["notes"] = r.notes;
@@ -132,13 +136,67 @@ json json_of(const command_result& r, const invocation* inv) {
   return out;
 }
 
+}  // namespace
+
+json json_of(const command_result& r, const invocation* inv) { return answer_json(r, r, inv); }
+
 std::string json_text_of(const json& value) {
   return value.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
+json_stream::json_stream(command_result r, const invocation* inv)
+    : inv_(inv),
+      parts_(std::move(r), inv),
+      document_(parts_.count() == 0 ? json_of(parts_.whole(), inv)
+                                    : answer_json(parts_.whole(), parts_.rest(), inv)) {}
+
+tl::expected<json, error> json_stream::result_of_part(std::size_t number) const {
+  return parts_.part(number).map(
+      [this](const command_result& part) { return result_json(part, inv_); });
+}
+
+tl::expected<std::string, error> json_stream::next(const std::function<void(json&)>& adjust) {
+  if (pieces_++ == 0) {
+    auto text = json_text_of(document_);
+    if (parts_.count() == 0) return text;
+    // No string contains this, because its quotes would be escaped.
+    const auto opening = R"("result":{")" + document_["result"].begin().key() + R"(":[)";
+    const auto at = text.find(opening);
+    CHECK(at != std::string::npos);
+    ending_ = text.substr(at + opening.size());
+    return text.substr(0, at + opening.size());
+  }
+  auto result = result_of_part(pieces_ - 2);
+  if (!result) return tl::unexpected(std::move(result.error()));
+  if (adjust) adjust(*result);
+  std::string text;
+  if (const auto& items = result->front(); !items.empty()) {
+    text = json_text_of(items);
+    text.pop_back();
+    text.replace(0, 1, std::exchange(has_items_, true) ? "," : "");
+  }
+  if (has_ended()) text += ending_;
+  return text;
+}
+
+tl::expected<void, error> write_json(const command_result& r, const invocation* inv,
+                                     const std::function<void(const std::string&)>& write) {
+  if (r.ok() && r.answer && inv != nullptr && follows_events(*inv)) {
+    write(event_lines(r));
+    return {};
+  }
+  for (json_stream pieces(r, inv); !pieces.has_ended();) {
+    const auto piece = pieces.next();
+    if (!piece) return tl::unexpected(piece.error());
+    write(*piece);
+  }
+  return {};
+}
+
 std::string render_json(const command_result& r, const invocation* inv, std::string_view id) {
-  if (r.ok() && r.answer && inv != nullptr && follows_events(*inv)) return event_lines(r);
-  auto text = json_text_of(json_of(r, inv));
+  std::string text;
+  if (const auto ok = write_json(r, inv, [&text](const std::string& piece) { text += piece; }); !ok)
+    text = json_text_of(json_of(result_of(ok.error()), inv));
   if (!id.empty()) text.insert(1, "\"id\":" + std::string(id) + ",");
   return text;
 }

@@ -26,6 +26,8 @@ struct server_limits {
 
   /// The remaining connections are reserved for short requests.
   [[nodiscard]] std::size_t streams_max() const noexcept { return connections_max * 3 / 4; }
+  /// For the items of all long responses that are being sent. The last one may exceed it.
+  [[nodiscard]] std::size_t lists_max_bytes() const noexcept { return 2 * answers_max_bytes; }
 };
 
 /// The limits on the metrics address. Each connection holds at most one page.

@@ -126,6 +126,8 @@ struct invocation {
   command_conditions conditions = {};
   /// If not empty, the JSON of a long list need only have these keys.
   std::vector<std::string> fields = {};
+  /// Set if the result is only rendered as JSON, so that a long list need not be decoded at once.
+  bool is_only_for_json = false;
   /// Set for the parts of a command whose feature level has been checked as a whole.
   bool is_level_checked = false;
   /// Set if nobody is to be asked: for a program, without a terminal, and for the parts of a

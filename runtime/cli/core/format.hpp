@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -19,6 +20,7 @@ class Answer;
 namespace blixard::cli {
 
 struct disk_items;
+struct encoded_items;
 
 /// The result of one command: a node's answer or a client-side error. `failure.code` is ok if and
 /// only if the command was applied or the read succeeded.
@@ -29,7 +31,8 @@ struct command_result {
   node_id node;                              // the node that answered; 0 if none did
   std::shared_ptr<const pb::Answer> answer;  // null if no node answered
   std::string text;  // on success: client-side output (help), or the node's message
-  std::shared_ptr<const disk_items> disks;  // for `disk list`, which merges several answers
+  std::shared_ptr<const disk_items> disks;          // for `disk list`, which merges several answers
+  std::shared_ptr<const encoded_items> items = {};  // of a long list; see list_parts.hpp
   // For a command on several VMs, `each` holds one result per VM, and `about` in each of those
   // results is the VM's name.
   std::shared_ptr<const std::vector<command_result>> each;
@@ -56,6 +59,10 @@ struct command_result {
 /// `inv` may be null if the command could not be parsed.
 [[nodiscard]] std::string render_json(const command_result& r, const invocation* inv,
                                       std::string_view id = {});
+/// Like render_json(), but passes a long list on in pieces. After an error, the line is incomplete.
+[[nodiscard]] tl::expected<void, error> write_json(
+    const command_result& r, const invocation* inv,
+    const std::function<void(const std::string&)>& write);
 
 /// Returns the line that a node prints before it exits with a code of 3 or more, without the
 /// newline: {"event":"fatal","code":12,"error":"..."}.

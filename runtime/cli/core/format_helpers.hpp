@@ -1,6 +1,7 @@
 // Text and JSON fragments that several resources share (INTERNAL to the resources).
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -33,9 +34,12 @@ void put_bytes(json& to, const std::string& name, const std::string& bytes);
 
 template <class Items, class RenderItem>
 json list_json(const char* name, const Items& items, RenderItem render_item) {
-  json list = json::array();
+  constexpr std::size_t members_max = 8;  // an ordered object copies its values when it grows
+  json out = json::object();
+  out.get_ref<json::object_t&>().reserve(members_max);
+  auto& list = out[name] = json::array();
   for (const auto& item : items) list.push_back(render_item(item));
-  return {{name, std::move(list)}};
+  return out;
 }
 
 /// Renders one page of a list. `next` is the value to pass to --after.

@@ -9,6 +9,7 @@
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/confirmation.hpp"
+#include "runtime/cli/core/list_parts.hpp"
 #include "runtime/cli/core/node_names.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/quantities.hpp"
@@ -267,7 +268,7 @@ task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
   ++answered_;
   if (held_) return on_level(result_of(r), now);
   if (confirmation_) return with_waiting(confirming(confirmation_->on_reply(r, now, 0), now), now);
-  if (!procedure_) return with_waiting(on_own_reply(result_of(r), now), now);
+  if (!procedure_) return with_waiting(on_own_reply(result_of_list(r, shown_command_), now), now);
   which -= std::min(which, sent_before_procedure_);
   return with_waiting(with_notes(procedure_->on_reply(r, now, which)), now);
 }

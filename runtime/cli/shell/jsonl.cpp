@@ -260,6 +260,7 @@ void jsonl_session::start(line_spec spec, task_clock now) {
                   spec.id);
   // A line's own timeout also limits commands that would wait longer by default.
   if (spec.timeout_ms) inv->flags["--timeout"] = {std::to_string(*spec.timeout_ms) + "ms"};
+  inv->is_only_for_json = true;
   if (spec.id.empty()) ++plain_running_;
   running_.push_back({spec.id, *inv, task(*inv, spec.op, options_.timeout_ms, caller::program)});
   const auto at = std::prev(running_.end());

@@ -53,7 +53,7 @@ smoke(standby)
 smoke(limits ${guest})
 smoke(rebuilds ${guest})
 foreach(name against_release beside_lists catching_up cluster_size events http_api images imports large_snapshot
-    many_nodes many_viewers many_vms migrations network nomad permissions screen stacks suspend terraform_plan warm
-    web_ui)
+    long_lists many_nodes many_viewers many_vms migrations network nomad permissions screen stacks suspend
+    terraform_plan warm web_ui)
   smoke(${name})
 endforeach()

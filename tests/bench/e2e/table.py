@@ -389,7 +389,7 @@ END_TO_END: dict[str, Callable[[Report], Iterable[Report]]] = {
     "suspend": suspend_rows, "warm": warm_rows, "permissions": permissions_rows, "large_snapshot": large_snapshot_rows,
     "against_raft": against_raft_rows, "hotpaths": lambda report: report["rows"],
     **dict.fromkeys(("screen", "many_viewers", "imports", "limits", "rebuilds", "http_api", "migrations", "web_ui",
-                     "stacks", "terraform_plan", "many_vms"), paired_rows),
+                     "stacks", "terraform_plan", "many_vms", "long_lists"), paired_rows),
     **dict.fromkeys(("nomad", "against_release"), metric_rows)}
 
 

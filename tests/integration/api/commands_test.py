@@ -151,6 +151,29 @@ class OneNode(SharedCluster):
         self.assertEqual(rest, {"vms": [{"name": "p4"}], "truncated": False, "next": ""})
         self.assert_refused(self.api.get("vm/list", fields="nmae"), 400, "invalid_argument", " name, ")
 
+    def test_a_long_list_is_sent_in_chunks_and_equals_its_pages(self):
+        def pages(**members):
+            page = self.api.ok("vm/list", limit=50, **members)
+            return page["vms"] + (pages(**{**members, "after": page["next"]}) if page["next"] else [])
+
+        names, own = [f"long-{i}" for i in range(400)], {"tenant": "long"}
+        created = self.api.post("vm/create", name="long-{0..399}", stopped=True, **own, **SMALL)
+        self.addCleanup(self.api.ok, "vm/delete", name=names, now=True, **own)
+        self.assertEqual([one["result"]["name"] for one in created.body["result"]["vms"]], names)
+        for members in (own, {**own, "sort": "name"}, {**own, "fields": "name,id"}):
+            whole = self.api.get("vm/list", **members)
+            self.assertEqual([one.headers["Transfer-Encoding"] for one in (created, whole)], ["chunked"] * 2)
+            self.assertEqual(whole.body["result"], {"vms": pages(**members), "truncated": False, "next": ""})
+        whole = self.api.ok("vm/list", **own)
+        self.assertEqual(len(whole["vms"]), 400)
+        self.assertEqual(self.node.ok("vm", "list", "--tenant", "long", timeout=TIMEOUT), whole)
+        self.assert_refused(self.api.get("vm/list", fields="nmae", **own), 400, "invalid_argument", " name, ")
+        self.assertEqual(self.api.raw("HEAD", "/v1/vm/list?tenant=long").body, b"")
+        self.assertEqual(self.api.ok("vm/show", name="long-7", **own)["name"], "long-7")
+        with connect(self.node.url) as old:
+            old.sendall(b"GET /v1/vm/list?tenant=long HTTP/1.0\r\n%s\r\n" % authorization(self.node.url))
+            self.assertEqual(json.loads(old.makefile("rb").read().partition(b"\r\n\r\n")[2])["result"], whole)
+
     def test_an_idempotency_key_makes_a_request_take_effect_once(self):
         post = self.api.post
         first = post("vm/create", "one", name="once", tenant="keys", label="k=1", **SMALL)

@@ -1,5 +1,5 @@
 // Tests the HTTP server's limits over loopback. The fake node is a transport handler that answers
-// `kv get` with a 1 MiB value and never answers other requests.
+// `kv get` with a 1 MiB value and `kv list` with a long list, and never answers other requests.
 #include "runtime/api/server.hpp"
 
 #include <arpa/inet.h>
@@ -72,9 +72,11 @@ class running_server : public ::testing::Test, public net::transport_handler {
     client_ids.insert(from.id);
     ++requests;
     pb::Query q;
-    if (!parse(q, frames[0]->body()) || !q.has_kv_get()) return;
+    if (!parse(q, frames[0]->body()) || !(q.has_kv_get() || q.has_kv_list())) return;
     pb::Answer a;
-    a.mutable_kv()->set_value(std::string(limits::MiB, 'x'));
+    if (q.has_kv_get()) a.mutable_kv()->set_value(std::string(limits::MiB, 'x'));
+    for (int i = 0; q.has_kv_list() && i < 1000; ++i)  // its JSON exceeds a socket's buffers
+      a.mutable_kv_items()->add_items()->set_value(std::string(3000, '\1'));
     const frame_header head{.kind = frame_kind::answer, .request = frames[0]->header().request};
     EXPECT_TRUE(io.send(from.id, frame::make(head, to_slice(a))));
   }
@@ -176,6 +178,20 @@ TEST_F(running_server, drops_clients_that_do_not_read_and_serves_the_others) {
   ASSERT_TRUE(reaches(http->counters().dropped, 7));
   EXPECT_LT(requests, 100U) << "a pipelined request waits until the previous response is read";
   EXPECT_EQ(open_client(answered).status(), "200");
+}
+
+TEST_F(running_server, refuses_long_lists_beyond_its_budget_until_their_readers_are_dropped) {
+  start({.answers_max_bytes = 2 * limits::MiB});
+  constexpr std::string_view list = "GET /v1/kv/list HTTP/1.1\r\n\r\n";
+  const auto first = open_client(list);
+  ASSERT_EQ(first.status(), "200");
+  const auto second = open_client(list);
+  ASSERT_EQ(second.status(), "200");
+  const auto third = open_client(list);
+  EXPECT_TRUE(third.status() == "429" || http->counters().dropped != 0);
+  EXPECT_EQ(open_client(answered).status(), "200");
+  ASSERT_TRUE(reaches(http->counters().dropped, 1));
+  EXPECT_EQ(open_client(list).status(), "200");
 }
 
 TEST_F(running_server, times_out_if_the_node_does_not_answer_and_releases_closed_connections) {

@@ -23,6 +23,9 @@ const std::string a_key = std::string(32, 'd') + "7f3a9c";
 
 struct fake_client final : client_end {
   void answer(const http_answer& whole) override { answered = whole; }
+  void answer_in_pieces(std::unique_ptr<long_response> response) override {
+    answered = whole_of(*response);
+  }
   void open_stream(const http_answer& head) override { answered = head; }
   void write(std::string_view bytes) override { out += bytes; }
   void end_stream() override { has_ended = true; }

@@ -139,9 +139,8 @@ json kv_json(const pb::KvItem& item) {
 }
 
 json kv_items_json(const pb::KvItems& items) {
-  json list = json::array();
-  for (const auto& item : items.items()) list.push_back(kv_json(item));
-  json out{{"items", std::move(list)}, {"truncated", items.truncated()}};
+  auto out = list_json("items", items.items(), kv_json);
+  out["truncated"] = items.truncated();
   put_bytes(out, "next", items.next());
   return out;
 }

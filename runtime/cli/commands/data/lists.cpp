@@ -8,8 +8,10 @@
 // --after therefore continues after that item, even if items were added or deleted in between.
 #include <algorithm>
 #include <charconv>
+#include <functional>
 #include <map>
 #include <set>
+#include <span>
 #include <tuple>
 
 #include "messages/domain/firmware.hpp"
@@ -17,6 +19,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/disk_recover.hpp"
+#include "runtime/cli/core/list_parts.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
@@ -25,18 +28,21 @@ namespace {
 
 using kind = task::step::kind;
 
+/// A page is decoded at once, so it is smaller than an answer can be.
+constexpr const char* short_pages = "--limit=1000";
+
 /// Keeps the `capacity` smallest of the items that are offered.
 template <class T, class Less>
 class first_items {
  public:
   first_items(std::size_t capacity, Less less) : capacity_(capacity), items_(std::move(less)) {}
 
-  void offer(const T& item) {
+  void offer(T item) {
     if (items_.size() == capacity_ && !items_.key_comp()(item, *std::prev(items_.end()))) {
       has_more_ = true;
       return;
     }
-    items_.insert(item);
+    items_.insert(std::move(item));
     if (items_.size() <= capacity_) return;
     items_.erase(std::prev(items_.end()));
     has_more_ = true;
@@ -86,8 +92,8 @@ error bad_cursor_error(std::string_view list) {
 /// largest come first.
 struct vm_sort_key {
   std::int64_t rank = 0;
-  std::string_view tenant;
-  std::string_view name;
+  std::string tenant;
+  std::string name;
 
   friend bool operator<(const vm_sort_key& a, const vm_sort_key& b) {
     if (a.rank != b.rank) return a.rank < b.rank;
@@ -105,13 +111,13 @@ std::int64_t rank_of(const pb::Vm& vm, std::string_view by) {
 }
 
 std::string list_cursor_text(const vm_sort_key& s) {
-  return std::to_string(s.rank) + "/" + std::string(s.tenant) + "/" + std::string(s.name);
+  return std::to_string(s.rank) + "/" + s.tenant + "/" + s.name;
 }
 
 std::optional<vm_sort_key> sort_key_of_text(std::string_view text) {
   const auto parts = split_cursor(text, 3);
   if (!parts) return std::nullopt;
-  vm_sort_key out{.tenant = (*parts)[1], .name = (*parts)[2]};
+  vm_sort_key out{.tenant = std::string{(*parts)[1]}, .name = std::string{(*parts)[2]}};
   const auto* end = (*parts)[0].data() + (*parts)[0].size();
   const auto read = std::from_chars((*parts)[0].data(), end, out.rank);
   return read.ec == std::errc{} && read.ptr == end ? std::optional(out) : std::nullopt;
@@ -120,7 +126,7 @@ std::optional<vm_sort_key> sort_key_of_text(std::string_view text) {
 /// Returns the plain `vm list` command, without the flags that the client handles: --sort, --after
 /// and --limit.
 std::vector<std::string> unsorted_list_command(const invocation& inv) {
-  std::vector<std::string> out{"vm", "list"};
+  std::vector<std::string> out{"vm", "list", short_pages};
   for (const auto& [flag, values] : inv.flags) {
     const bool asked = flag == "--label" || flag == "--node" || flag == "--phase" ||
                        flag == "--tenant" || flag == "--stale";
@@ -138,10 +144,10 @@ class sorted_list final : public procedure {
         sort_by_(*plan.inv.value("--sort")),
         after_(plan.inv.value("--after").value_or("")),
         vm_pages_(unsorted_list_command(plan.inv)),
-        selected_(limit_of(plan.inv), less{sort_by_}) {}
+        selected_(limit_of(plan.inv), {}) {}
 
   task::step start(task_clock now) override {
-    deadline_ = deadline(now, timeout_ms_);
+    deadline_ = deadline(now, timeout_ms_, inv_);
     if (const auto checked = inv_.spec->build(inv_, {}); !checked)
       return finish_with(checked.error());
     if (!after_.empty()) {
@@ -155,29 +161,36 @@ class sorted_list final : public procedure {
     const bool done = vm_pages_.take(r);
     auto out = vm_pages_.page();
     if (!out.ok()) return finish_with(std::move(out));
-    for (const auto& vm : out.answer->vms().vms())
-      if (!cursor_ || *cursor_ < sort_key_of(vm, sort_by_)) selected_.offer(vm);
+    deadline_.on_progress(now);
+    for (const auto& vm : out.answer->vms().vms()) offer(vm);
     if (!done) return vm_pages_.ask(now, deadline_.left_ms(now));
-    auto answer = std::make_shared<pb::Answer>();
-    auto& items = *answer->mutable_vms();
-    for (auto& vm : selected_.take()) *items.add_vms() = std::move(vm);
-    items.set_truncated(selected_.more());
-    if (selected_.more())
-      items.set_next(list_cursor_text(sort_key_of(items.vms(items.vms_size() - 1), sort_by_)));
-    out.answer = std::move(answer);
-    return finish_with(std::move(out));
+    const auto selected = selected_.take();
+    pb::Answer rest;
+    rest.set_index(out.index.value());
+    rest.set_term(out.term.value());
+    rest.set_node(out.node.value());
+    rest.mutable_vms()->set_truncated(selected_.more());
+    if (selected_.more()) rest.mutable_vms()->set_next(list_cursor_text(selected.back().key));
+    auto bytes = rest.SerializeAsString();
+    for (const auto& vm : selected) bytes += vm.answer;
+    return finish_with(result_of_list(std::as_bytes(std::span{bytes}), inv_));
   }
 
  private:
-  static vm_sort_key sort_key_of(const pb::Vm& vm, std::string_view by) {
-    return {rank_of(vm, by), vm.spec().tenant(), vm.spec().name()};
-  }
-  struct less {
-    std::string by;
-    bool operator()(const pb::Vm& a, const pb::Vm& b) const {
-      return sort_key_of(a, by) < sort_key_of(b, by);
-    }
+  struct encoded_vm {
+    vm_sort_key key;
+    std::string answer;  // with only this VM; concatenated answers decode as one
+
+    friend bool operator<(const encoded_vm& a, const encoded_vm& b) { return a.key < b.key; }
   };
+
+  void offer(const pb::Vm& vm) {
+    vm_sort_key key{rank_of(vm, sort_by_), vm.spec().tenant(), vm.spec().name()};
+    if (cursor_ && !(*cursor_ < key)) return;
+    pb::Answer only;
+    *only.mutable_vms()->add_vms() = vm;
+    selected_.offer({std::move(key), only.SerializeAsString()});
+  }
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
@@ -186,7 +199,7 @@ class sorted_list final : public procedure {
   std::optional<vm_sort_key> cursor_;  // parsed from after_
   deadline deadline_;
   pages vm_pages_;
-  first_items<pb::Vm, less> selected_;
+  first_items<encoded_vm, std::less<>> selected_;
 };
 
 // ---------------------------------------------------------------- disk list
@@ -218,11 +231,11 @@ class disk_list final : public procedure {
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
         nodes_({"node", "list"}),
-        vms_({"vm", "list"}),
+        vms_({"vm", "list", short_pages}),
         selected_(limit_of(plan.inv), {}) {}
 
   task::step start(task_clock now) override {
-    deadline_ = deadline(now, timeout_ms_);
+    deadline_ = deadline(now, timeout_ms_, inv_);
     if (const auto checked = inv_.spec->build(inv_, {}); !checked)
       return finish_with(checked.error());
     if (const auto after = inv_.value("--after"); after && !after->empty()) {
@@ -239,6 +252,7 @@ class disk_list final : public procedure {
     auto& asked = stage_ == stage::vms ? vms_ : nodes_;
     const bool done = asked.take(r);
     if (!asked.page().ok()) return finish_with(asked.page());
+    deadline_.on_progress(now);
     const auto& answer = *asked.page().answer;
     for (const auto& node : answer.nodes().nodes()) add_leftovers(node);
     for (const auto& vm : answer.vms().vms()) offer_disks(vm);
