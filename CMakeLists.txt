@@ -60,6 +60,9 @@ if(BLIXARD_SANITIZE)
   add_link_options(${BLIXARD_SANITIZE})
 endif()
 add_compile_definitions(_GLIBCXX_ASSERTIONS)  # tests/bench/README.md has their cost
+# A libstdc++ that was configured for an old C library times its waits by the wall clock, so that setting the clock back
+# would prolong them.
+add_compile_definitions(_GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT=1)
 if(NOT BLIXARD_PROFILE STREQUAL release)
   add_compile_definitions(BLIXARD_FAULT_POINTS=1)
 endif()
