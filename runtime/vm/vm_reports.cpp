@@ -1,24 +1,15 @@
 #include "runtime/vm/vm_reports.hpp"
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 #include "messages/schema/cluster.pb.h"
-#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/os/host_clock.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/vm/qemu/qemu_capabilities.hpp"
 
 namespace blixard::vm {
 namespace {
-
-/// Converts a time by the host's clock; 0 stays. The correction is in whole minutes, so that a
-/// repeated report has the same time.
-std::int64_t in_cluster_time(std::int64_t host_ms) {
-  const std::chrono::milliseconds behind{unix_time_ms() - host_time_ms()};
-  return host_ms == 0 ? 0
-                      : host_ms + std::chrono::round<std::chrono::minutes>(behind).count() * 60'000;
-}
 
 pb::Phase phase_of(condition c, bool wants_up, bool deleting) {
   switch (c) {

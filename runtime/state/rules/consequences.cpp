@@ -20,6 +20,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/state/core/node_names.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/clock.hpp"
 #include "runtime/state/rules/cluster/forecast.hpp"
 #include "runtime/state/rules/cluster/maintenance.hpp"
 #include "runtime/state/tables/dry_run.hpp"
@@ -51,6 +52,7 @@ class state_comparison {
                          if (was != nullptr && is != nullptr) compare_node(*was->info, *is->info);
                          return true;
                        });
+    find_confirmed_time();
     find_maintenance();
     find_deleted_rows();
     for (const auto& disk : answer.rescue().disks())
@@ -172,8 +174,16 @@ class state_comparison {
 
   // ---------------------------------------------------------------- data
 
+  void find_confirmed_time() {
+    if (held_ms(clock_of(before_)) > held_ms(clock_of(after_)))
+      destroys("The cluster believes that it is " + format_utc(after_.time_ms) +
+               " now, and deletes all that has expired by then.");
+  }
+
   void compare_vm(const pb::Vm& was, const pb::Vm* is) {
     stops(was, interruption(was, is));
+    if (is != nullptr && is->lifetime().expired() && !was.lifetime().expired())
+      destroys(label(was) + " is deleted, because its TTL has expired.");
     const bool is_deleted = is == nullptr || is->desired() == pb::DESIRED_DELETED;
     if (is_suspended(was) && (is_deleted || (!is->has_suspension() && !is_in_guest_phase(*is))))
       destroys("The saved memory of " + label(was) + " is discarded.");

@@ -1,9 +1,9 @@
 #include "runtime/vm/hooks/clock_hook.hpp"
 
-#include <chrono>
 #include <string>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/host_clock.hpp"
 
 namespace blixard::vm {
 
@@ -29,8 +29,7 @@ void clock_hook::reconcile() {
     return;
   --attempts_left_;
   next_attempt_ms_ = vm_.now_ms + timeout_ms;
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  const auto ns = std::chrono::duration_cast<std::chrono::nanoseconds>(now).count();
+  const auto ns = in_cluster_time(host_time_ms()) * 1'000'000;
   agent_.submit({.command = "guest-set-time",
                  .arguments = R"({"time": )" + std::to_string(ns) + "}",
                  .within_ms = timeout_ms},

@@ -63,7 +63,9 @@ void shift_deadlines(machine::tables& t, const std::function<std::int64_t(std::u
 }
 
 /// Moves the times that delete nothing. They count downtime at once, so a step that corrects the
-/// length of a downtime does not move those from before it.
+/// length of a downtime does not move those from before it. For example, a leader starts after an
+/// hour with a clock that is a day ahead. The step back by a day then moves only the times that
+/// this leader has stamped.
 class timer_shift {
  public:
   explicit timer_shift(std::int64_t ms) : ms_(ms), older_ms_(ms) {}
@@ -74,14 +76,18 @@ class timer_shift {
         newer_from_ms_(corrected.from_ms() + corrected.ms()),
         newer_until_ms_(now_ms) {}
 
-  /// A time of 0 is unset.
-  [[nodiscard]] std::int64_t end(std::int64_t time_ms, std::int64_t start_ms = 0) const noexcept {
-    const bool is_newer =
-        start_ms != 0 && start_ms >= newer_from_ms_ && start_ms <= newer_until_ms_;
-    return time_ms == 0 ? 0 : std::max<std::int64_t>(time_ms + (is_newer ? ms_ : older_ms_), 1);
-  }
+  /// Moves a time that has passed. A time of 0 is unset.
   [[nodiscard]] std::int64_t operator()(std::int64_t time_ms) const noexcept {
     return end(time_ms, time_ms);
+  }
+  /// Moves the end of something that began at `start_ms`.
+  [[nodiscard]] std::int64_t end(std::int64_t time_ms, std::int64_t start_ms) const noexcept {
+    const bool is_newer = start_ms >= newer_from_ms_ && start_ms <= newer_until_ms_;
+    return time_ms == 0 ? 0 : std::max<std::int64_t>(time_ms + (is_newer ? ms_ : older_ms_), 1);
+  }
+  /// The same if the start is not known. In doubt, it ends early.
+  [[nodiscard]] std::int64_t end(std::int64_t time_ms) const noexcept {
+    return end(time_ms, ms_ < 0 ? std::min(time_ms, newer_until_ms_) : 0);
   }
 
  private:
@@ -95,7 +101,7 @@ void shift_tokens(machine::tables& t, const timer_shift& shift) {
   change_rows<token_table>(t, [&](pb::Token& token) {
     token.set_ends_ms(shift.end(token.ends_ms(), token.created_ms()));
     for (auto& session : *token.mutable_web_sessions())
-      session.set_ends_ms(shift.end(session.ends_ms(), token.created_ms()));
+      session.set_ends_ms(shift.end(session.ends_ms()));
     token.set_created_ms(shift(token.created_ms()));
     token.set_used_ms(shift(token.used_ms()));
     return true;
@@ -150,6 +156,10 @@ void shift_timers(machine::tables& t, const timer_shift& shift) {
       purge.set_until_ms(shift.end(purge.until_ms(), purge.time_ms()));
     all.put_node(std::move(node));
   });
+  change_rows<task_table>(t, [&](pb::Task& task) {
+    task.set_since_ms(shift(task.since_ms()));
+    return true;
+  });
   change_rows<silence_table>(t, [&](pb::Silence& silence) {
     silence.set_until_ms(shift.end(silence.until_ms()));
     return true;
@@ -186,18 +196,31 @@ void begin_epoch(machine::tables& t, pb::Clock& clock, std::int64_t now_ms) {
   const auto ms = now_ms - saved_time_ms(clock);
   jump(t, clock, ms, true);
   clock.set_offset_ms(0);
-  if (ms >= 0) return;
-  const bool is_far = ms < -clock_report::tolerance_ms;
   // A token may have expired after the time was last saved.
-  shift_tokens(t, timer_shift{is_far ? ms - clock_save_every_ms : ms});
-  if (is_far) shift_timers(t, timer_shift{ms});
+  change_rows<token_table>(t, [&, saved_ms = now_ms - ms](pb::Token& token) {
+    const bool may_have_expired = token.ends_ms() <= saved_ms + clock_save_every_ms;
+    token.set_ends_ms(std::min(token.ends_ms(), saved_ms));
+    return may_have_expired;
+  });
+  if (ms < 0) shift_tokens(t, timer_shift{ms});
+  if (ms < -clock_report::tolerance_ms) shift_timers(t, timer_shift{ms});
+}
+
+/// Returns the downtime whose length the step corrects, or null. One clock that jumps ahead is
+/// believed only if it was behind the saved time when it started.
+const pb::Clock::Jump* corrected_downtime(const pb::Clock& clock, std::int64_t step_ms,
+                                          pb::ClockSet::Basis basis) {
+  if (clock.jumps().empty()) return nullptr;
+  const auto& last = *clock.jumps().rbegin();
+  const bool is_credible =
+      step_ms < 0 || basis != pb::ClockSet::ONE_CLOCK || last.ms() < -clock_report::tolerance_ms;
+  return last.is_downtime() && is_credible ? &last : nullptr;
 }
 
 void step_clock(const command_context& w, pb::Clock& clock, const pb::ClockSet& request) {
   const auto ms = request.offset_ms() - clock.offset_ms();
-  const bool corrects = !clock.jumps().empty() && clock.jumps().rbegin()->is_downtime();
-  const auto shift =
-      corrects ? timer_shift{ms, *clock.jumps().rbegin(), w.time_ms} : timer_shift{ms};
+  const auto* downtime = corrected_downtime(clock, ms, request.basis());
+  const auto shift = downtime != nullptr ? timer_shift{ms, *downtime, w.time_ms} : timer_shift{ms};
   // Only a majority can take back the expiry of a token.
   const bool may_revive = ms < 0 && request.basis() != pb::ClockSet::MAJORITY;
   shift_tokens(w.tables, may_revive ? timer_shift{ms} : shift);
@@ -264,10 +287,16 @@ const pb::Clock& clock_of(const machine::tables& t) {
 }
 
 std::int64_t held_ms(const pb::Clock& clock, std::uint64_t index) noexcept {
-  std::int64_t sum = 0;
-  for (const auto& one : clock.jumps())
-    if (one.index() > index) sum += one.ms();
-  return std::max<std::int64_t>(sum, 0);
+  std::int64_t before = 0;
+  std::int64_t since = 0;
+  std::int64_t downtime_since = 0;
+  for (const auto& one : clock.jumps()) {
+    (one.index() > index ? since : before) += one.ms();
+    if (one.index() > index && one.is_downtime()) downtime_since += one.ms();
+  }
+  // If the time was behind at that entry, a later step has merely corrected it.
+  const bool was_behind = before < -clock_report::tolerance_ms;
+  return std::max<std::int64_t>(was_behind ? std::min(since, downtime_since) : since, 0);
 }
 
 std::uint32_t held_days(const pb::Clock& clock) noexcept {

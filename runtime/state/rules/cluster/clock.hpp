@@ -7,7 +7,7 @@
 // deadline keeps the running time that it had left:
 //
 // - A step. The leader changes the offset (pb::ClockSet), because the hosts' clocks have changed.
-//   The running clock proves that no time has passed.
+//   No time has passed on the running clock, so only a person can make a step count.
 // - Downtime. A leader that does not know the running clock starts it anew from its own wall clock,
 //   in a new epoch. This time is taken off the deadlines again once other clocks, NTP or a person
 //   confirm it. Until then, their deletions are held.

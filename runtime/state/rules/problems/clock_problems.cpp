@@ -41,10 +41,11 @@ void problem_search::check_held_deletions() {
   });
   if (names.empty()) return;
   add(alert_kinds::deletions_held, "deletions-held", {},
-      {"only one clock says that " + rounded(held_ms(clock)) +
-           " have passed, so these are kept beyond their time: " + names.text(),
-       "synchronise the clock with NTP; or, if it is right, run `cluster confirm-clock`",
-       {"cluster", "confirm-clock"}});
+      "only one clock says that " + rounded(held_ms(clock)) +
+          " have passed, so these are kept beyond their time: " + names.text(),
+      {lossy_advice_of({run_step({"cluster", "confirm-clock"})}, "if the time is right")})
+      .mutable_fix()
+      ->insert(0, "synchronise the clock with NTP; or, ");
 }
 
 }  // namespace blixard::state

@@ -155,7 +155,7 @@ TEST_F(one_clock, the_majority_corrects_a_leader_that_has_started_with_a_wrong_c
     left_ms -= hour;
     EXPECT_EQ(left(), left_ms);
     EXPECT_EQ(left_of(name), day);
-    EXPECT_EQ(left_of_token(), left_ms - (error_ms < 0 ? state::clock_save_every_ms : 0));
+    EXPECT_EQ(left_of_token(), left_ms);
     EXPECT_EQ(now_ms() - f.vm("job").phase_ms(), day - left_ms);
   }
 }
@@ -183,6 +183,37 @@ TEST_F(one_clock, a_corrected_clock_revives_no_token) {
   EXPECT_EQ(left(), day);
 }
 
+TEST_F(one_clock, a_token_that_expired_after_the_time_was_saved_stays_expired) {
+  run_for(day - 10'000);
+  restart_after(5'000);
+  EXPECT_LE(left_of_token(), 0);
+}
+
+TEST_F(one_clock, one_clock_that_steps_ahead_and_back_after_a_restart_ends_no_token) {
+  restart_after(hour);
+  for (const auto step_ms : {2 * day, -2 * day}) {
+    set(step_ms, pb::ClockSet::ONE_CLOCK);
+    EXPECT_EQ(left_of_token(), 23 * hour);
+  }
+}
+
+TEST_F(one_clock, a_silence_that_began_by_a_wrong_clock_keeps_its_length) {
+  restart_after(2 * day);
+  ASSERT_EQ(stamped("problem_silence { name: 'node.down' seconds: 3600 }").message(), "");
+  set(-2 * day, pb::ClockSet::NTP);
+  const auto found = state::find_problems({f.sm.contents(), {.now_ms = now_ms()}});
+  EXPECT_EQ(found.silences.at(0).until_ms(), now_ms() + hour);
+}
+
+TEST_F(one_clock, the_correction_of_a_clock_that_was_behind_is_no_time_that_a_person_can_confirm) {
+  restart_after(-year);
+  create_job("young");
+  set(year + 2 * hour, pb::ClockSet::ONE_CLOCK);
+  ASSERT_EQ(stamped("clock_confirm {}").message(), "");
+  EXPECT_EQ(left_of("young"), day);
+  EXPECT_EQ(left(), 22 * hour);
+}
+
 TEST_F(one_clock, held_deletions_are_a_problem_until_a_person_confirms_the_time) {
   restart_after(12 * hour);
   create_job("young");
@@ -190,8 +221,9 @@ TEST_F(one_clock, held_deletions_are_a_problem_until_a_person_confirms_the_time)
   EXPECT_THAT(held(), HasSubstr("1d1h have passed, so these are kept beyond their time: job"));
   auto confirmation = from_text<pb::Command>("clock_confirm {} who { node: 1 }");
   confirmation.set_time_ms(now_ms());
-  EXPECT_THAT(f.sm.scratch_copy().dry_run(confirmation).consequences().destroys(),
-              ElementsAre(HasSubstr("old")));
+  EXPECT_THAT(
+      f.sm.scratch_copy().dry_run(confirmation).consequences().destroys(),
+      ::testing::IsSupersetOf({HasSubstr("old"), HasSubstr("that it is 2027-01-16 09:00")}));
   ASSERT_EQ(stamped("clock_confirm {}").message(), "");
   EXPECT_EQ(f.vm("job").desired(), pb::DESIRED_DELETED);
   EXPECT_TRUE(f.sm.trash_after({}, 1).empty());
