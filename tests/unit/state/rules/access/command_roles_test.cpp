@@ -192,7 +192,8 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
          {task("site { restores { fetch { tenant: 'crm' vm: 'x' } } }"), operators_of_all},
          {task("rebalance {}"), operators_of_all},
          {task("removal: 1"), admins_of_all},
-         {task("power_off {}"), admins_of_all}});
+         {task("power_off {}"), admins_of_all},
+         {"clock_confirm {}", admins_of_all}});
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
   for (int i = 0; i < all.field_count(); ++i) {
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(all.field(i)->number()));
