@@ -15,7 +15,8 @@
 
 namespace blixard::actors {
 
-/// Waits for a message, on a thread of `on`. Returns nothing at the timeout or a stop.
+/// Waits for a message, on a thread of `on`. Returns nothing at the timeout or a stop. The wait is
+/// no progress, so an answer that never comes is reported.
 template <class Message>
 [[nodiscard]] std::optional<Message> await_message(
     const caf::scoped_actor& self, const worker& on,
@@ -23,7 +24,7 @@ template <class Message>
   constexpr std::chrono::milliseconds stop_poll_interval{50};
   const auto until = worker::clock::now() + timeout;
   std::optional<Message> out;
-  while (!out && !on.is_stopping() && worker::clock::now() < until)
+  while (!out && !on.stop_flag() && worker::clock::now() < until)
     self->receive([&out](Message& m) { out = std::move(m); },
                   caf::after(stop_poll_interval) >> [] {});
   return out;

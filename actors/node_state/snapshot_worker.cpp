@@ -65,7 +65,7 @@ void start_snapshot_encoder(worker& on, caf::actor_system& system, const shared_
     const caf::scoped_actor self{system};
     self->send(to, store_snapshot{std::move(snap), caf::actor_cast<caf::actor>(self)});
     const auto file = await_message<write_snapshot_file>(self, on);
-    if (!file) return;
+    if (!file || !file->write_job) return;
     file->write_job->fill();
     self->send(to, snapshot_file_written{file->write_job});
   });

@@ -39,6 +39,7 @@ wal::behavior_type wal::make_behavior() {
       [this](persist_request& request) { enqueue_write(request); },
       [this](sync_atom) { write_and_sync(); },
       [this](store_snapshot& request) {
+        dismiss_file_writer();
         file_writer_ = std::move(request.file_writer);
         disk_.store(std::move(request.snap));
       },
@@ -110,13 +111,17 @@ void wal::file(snapshot_write_job&& write_job) {
                  write_snapshot_file{std::make_shared<snapshot_write_job>(std::move(write_job))});
 }
 
+void wal::dismiss_file_writer() {
+  if (file_writer_) caf::anon_send(std::exchange(file_writer_, nullptr), write_snapshot_file{});
+}
+
 void wal::stored(snapshot&& s) {
-  file_writer_ = nullptr;
+  dismiss_file_writer();
   send(to_.raft, snapshot_stored{std::move(s)});
 }
 
 void wal::on_snapshot_not_stored(log_index index, const storage::storage_error& why) {
-  file_writer_ = nullptr;
+  dismiss_file_writer();
   spdlog::warn("snapshot at {} not stored: {}", index.value(), why.message);
   send(to_.raft, snapshot_stored{});
 }

@@ -36,6 +36,8 @@ class wal final : public hosted<wal_actor::base>, private consensus::disk_writer
   void write_and_sync();
   void probe_if_idle();
   void keep(const incoming_chunk& c);
+  /// Sends it no job, if it still waits for one: on a full disk, this actor writes the file itself.
+  void dismiss_file_writer();
   void count_waits(const std::vector<persist_request>& what, std::uint64_t now);
   void update_metrics(std::uint64_t sync_ns, std::size_t entries);
 

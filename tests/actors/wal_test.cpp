@@ -18,6 +18,7 @@ entry make_entry(std::uint64_t index) {
 struct wal_backing {
   storage::sim_disk disk;
   int fatal_code = 0;
+  int file_writer_answers = 0;
 };
 
 struct wal_node : wal_backing, member_environment {
@@ -46,6 +47,8 @@ struct wal_node : wal_backing, member_environment {
   void store(snapshot snap) {
     const auto files = [](caf::event_based_actor*, wal_node* node) -> caf::behavior {
       return {[node](const write_snapshot_file& f) {
+        ++node->file_writer_answers;
+        if (!f.write_job) return;
         f.write_job->fill();
         caf::anon_send(node->to.wal, snapshot_file_written{f.write_job});
       }};
@@ -152,6 +155,7 @@ TEST(wal_actor,
   for (int i = 0; i < 3; ++i) n.wait(std::chrono::milliseconds(250));
   EXPECT_EQ(n.seen.acknowledged.back().seq, persist_seq{next});
   EXPECT_EQ(n.seen.snapshots, std::vector<log_index>{log_index{next}});
+  EXPECT_EQ(n.file_writer_answers, 1) << "its thread waits for one";
   EXPECT_FALSE(n.seen.disk_full.back());
   EXPECT_EQ(n.fatal_code, 0);
 }

@@ -57,6 +57,20 @@ class Disk(Case):
             file.unlink()
         eventually("the node has free space again", lambda: self.state_of(node, node) == "ready")
 
+    def test_snapshots_on_a_full_disk_do_not_prevent_later_ones(self):
+        path = mount(self, "48m")
+        (path / "data").mkdir()
+        (self.directory / "node1").symlink_to(path / "data")
+        node = self.cluster(1, *FLAGS)[0]
+        ballast = fill(path)
+        for i in range(6):
+            while node.ctl("kv", "put", f"k{i}", os.urandom(10_000).hex(), timeout=2)[0] == 0:
+                pass
+            node.ctl("cluster", "snapshot", timeout=2)
+        os.truncate(ballast, 0)
+        eventually("writes succeed", lambda: node.ctl("kv", "put", "after", "1")[0] == 0)
+        self.assertRegex(node.ok("cluster", "snapshot")["message"], "snapshot of the state")
+
     def test_the_log_works_on_a_file_system_that_refuses_direct_io(self):
         path = mount(self, "256m", kind="ramfs")
         with self.assertRaises(OSError):
