@@ -34,8 +34,11 @@ const state::notifier_table& targets_of(const state::machine& m) {
 
 dispatcher::dispatcher(node_id self, cluster_id cluster, sender send)
     : self_(self), cluster_(cluster), send_(send ? std::move(send) : [this](curl_request request) {
-        return worker_.ask([this, request = std::move(request)] { return delivery_of(request, perform(request, worker_.stop_flag())); },
-          [](const error& why) { return delivery{.failure = why.message}; });
+        auto deliver = [this, request = std::move(request)] {
+          return delivery_of(request, perform(request, worker_.stop_flag()));
+        };
+        const auto refused = [](const error& why) { return delivery{.failure = why.message}; };
+        return worker_.ask(std::move(deliver), refused);
       }),
       // A target that was removed keeps its thread until its request ends.
       worker_("blixard-notify", {.threads = 2 * notifiers_max}) {}

@@ -87,6 +87,7 @@ void detached_replicator::set(cluster_id cluster, std::vector<task> all) {
   worker_.wake();
 }
 
+/// It does not wait after a stop, so the node stops its supervisor first.
 void detached_replicator::release(const std::string& disk) {
   std::unique_lock lock{mutex_};
   const auto uses_disk = [&](const task& t) { return task_uses(t, disk); };
