@@ -27,12 +27,12 @@ def create(s):
 @full
 class Tasks(unittest.TestCase):
     def meet_each_fault(self, operation, setup=""):
-        chance, faults, met = random.Random(SEED), dict(FAULTS), []
+        chance, faults, met, tasks = random.Random(SEED), dict(FAULTS), [], []
 
         def moves(world):
             for name, fault in faults.items():
-                def inject(task, name=name, fault=fault):
-                    met.append(name)
+                def inject(task, fault=fault):
+                    tasks.append(task)
                     fault.inject(task)
 
                 FAULTS.clear()
@@ -44,7 +44,9 @@ class Tasks(unittest.TestCase):
                         for step in f"create disk_create disk_attach restart {setup}".split():
                             yield walk.Move(step, "web", 1)
                     yield walk.Move(operation, "web", chance.randrange(1000))
-                    if name in met:
+                    # A restart that was slow enough to lose the host excuses a failure, and so proves nothing.
+                    if tasks and (not tasks.pop().has_lost_host or name == "host"):
+                        met.append(name)
                         break
 
         with unittest.mock.patch.dict(FAULTS), unittest.mock.patch.dict(steps.OPERATIONS, create=create):
