@@ -191,7 +191,8 @@ json operation_of(const route& r, const result_schemas& results) {
   if (r.spec->starts_task() && !r.has_file()) {
     auto& task = out["x-task"] = json::object();
     for (const auto& flag : cli::split_choices(r.spec->declares.has_steps_with))
-      task["only_with"].push_back(cli::key_of_flag(flag));
+      task[flag.starts_with('!') ? "or_without" : "only_with"].push_back(
+          cli::key_of_flag(flag.substr(flag.find('-'))));
   }
   if (r.has_file()) out["x-file-argument"] = r.file_at;
   out["parameters"] = r.reads || uploads ? parameters_of(r)

@@ -242,7 +242,7 @@ struct contract {
   std::optional<std::uint32_t> level = {};
   std::string_view works_below_with = {};  // a flag with which `level` does not apply
   wait_spec wait = {};
-  /// "--a|--b": the result "StartedTask" is a task with steps only with one of these flags.
+  /// "--a|!--b": the result "StartedTask" is a task with steps only with --a or without --b.
   std::string_view has_steps_with = {};
   /// The index of the file argument that is the body of a request, or of a response.
   std::optional<std::size_t> upload = {};

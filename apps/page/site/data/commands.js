@@ -79,7 +79,8 @@ function appliesTo(values, declared) {
 /** Returns true if the command may answer with a task that has steps, which is then followed instead of waited for. */
 export function startsTask(name, values) {
   const { task } = commands.get(name);
-  return Boolean(task) && !values.dry_run && appliesTo(values, task);
+  if (!task || values.dry_run) return false;
+  return appliesTo(values, task) || (Boolean(task.or_without) && appliesTo(values, { not_with: task.or_without }));
 }
 
 /** Returns what the command declares that it stops or destroys, or null if it is harmless with these parameters. */

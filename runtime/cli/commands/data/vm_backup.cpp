@@ -354,7 +354,7 @@ const resource& backup_resource() {
                             .asked(asking::with_plan),
                         "Vm|Disk|EachVm|Done|StartedTask")
                         .waits()
-                        .in_steps_with("--restart|--all|--label")
+                        .in_steps_with("--restart|!--vm")
                         .uploads(0),
                     action::request, backup_restore, make_backup_restore},
                    {"backup", "test", test_args, test_flags,

@@ -207,10 +207,12 @@ TEST(consequences, every_declaration_is_a_sentence_about_flags_that_exist) {
     const auto& declared = spec.declares.causes;
     EXPECT_EQ(declared.sentence.ends_with('.'), declared.kind != cli::harm::none) << spec.name();
     for (const auto flags : {declared.only_with, declared.not_with, spec.declares.has_steps_with})
-      for (const auto& flag : cli::split_choices(flags))
+      for (const auto& choice : cli::split_choices(flags)) {
+        const auto flag = choice.substr(choice.starts_with('!') ? 1 : 0);
         EXPECT_TRUE(std::ranges::contains(spec.flags, flag, &cli::flag_spec::name) ||
                     std::ranges::contains(spec.args, flag, &cli::arg_spec::name))
             << spec.name() << " " << flag;
+      }
   }
 }
 
