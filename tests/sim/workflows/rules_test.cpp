@@ -61,6 +61,7 @@ TEST_F(workflow_rules_test, a_locked_vm_does_not_expire) {
   const auto expire = "vm_expire { vm: " + std::to_string(f.vm("db").id()) +
                       " since_index: " + std::to_string(f.vm("db").lifetime().since_index()) + " }";
   const auto id = start(rollback_request).index();
+  f.clock_ms += 60'000;
   EXPECT_THAT(run_text(expire).message(), HasSubstr("locked"));
   EXPECT_EQ(run_to_end(id).state(), pb::Task::DONE);
   must(expire);

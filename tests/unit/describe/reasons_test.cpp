@@ -301,6 +301,10 @@ std::vector<std::pair<reason, std::string>> verify_trash_and_job_texts() {
       {make(reason::TRASH_EXPIRED), "deleted from the trash: its retention period has expired"},
       {make(reason::TRASH_HAS_THE_SPACE, {3U << 20U, 1U << 20U, 2U << 20U}, {"ssd"}),
        "needs 3M in pool 'ssd', 1M free beside 2M of deleted VMs in the trash"},
+      {make(reason::CLOCK_STEPPED, {7200, 1, pb::ClockSet::MAJORITY}),
+       "the cluster's time was set back by 2h, to agree with most of the clocks"},
+      {make(reason::CUT_OFF_WITHOUT, {1, 2}), "node 2 would be cut off without node 1"},
+      {make(reason::PATH_IS_BROKEN, {1, 2}), "the path between node 1 and node 2 is broken"},
       {make(reason::TRASH_MADE_ROOM, {3}), "deleted from the trash: node 3 needed the disk space"}};
 }
 
