@@ -8,6 +8,7 @@
 //   1 ──── 3 ──── 2      all three answer the leader 3, but 1 and 2 cannot do without it
 //
 // If one voter reaches all nodes, it ends up as the leader (consensus/member/path_handover.hpp).
+// Otherwise any voter that reaches a majority may win and stay, so the worst of them counts.
 // tests/sim/absence.cpp compares the forecast with what happens.
 #pragma once
 
@@ -44,8 +45,13 @@ class voters {
   /// The node then no longer counts among the voters. Drained nodes are relied on, so that several
   /// can be drained first, and then removed in turn.
   [[nodiscard]] pb::Forecast after_removal(node_id node) const;
+  /// Returns how many more voters can fail, whichever they are, without the loss of the majority.
+  [[nodiscard]] std::uint32_t spare() const;
 
  private:
+  /// `remaining` are the voters that a majority is then counted of.
+  void count_among(const voter_list& remaining, pb::Forecast& out) const;
+
   voter_list all_;
   std::vector<std::uint64_t> drained_;   // those of the voters that answer
   std::vector<std::uint64_t> with_vms_;  // those of the nodes that a voter does not reach

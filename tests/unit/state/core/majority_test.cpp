@@ -24,24 +24,31 @@ using testing::from_text;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-/// The nodes 1 to 3 vote, and 4 does not.
+/// The nodes up to `last_voter` vote.
 struct absent_nodes : ::testing::Test {
   void SetUp() override {
     if (testing::tested_level() < workflows_level)
       GTEST_SKIP() << "requires a higher feature level";
-    for (const std::uint64_t id : {1, 2, 3, 4}) {
-      auto node = testing::fixture::node_of(id);
-      node.set_level(limits::level);
-      node.set_has_maintenance_hook(true);
-      f.register_node(node);
-    }
+    for (const std::uint64_t id : {1, 2, 3, 4}) add_node(id);
     execute("cluster_level { level: " + std::to_string(limits::level) + " }");
   }
+  void add_node(std::uint64_t id) {
+    auto node = testing::fixture::node_of(id);
+    node.set_level(limits::level);
+    node.set_has_maintenance_hook(true);
+    f.register_node(node);
+  }
+  void create_vms_on(const std::vector<std::uint64_t>& nodes) {
+    for (const auto node : nodes)
+      ASSERT_EQ(f.create("on" + std::to_string(node), node).vm().node(), node);
+  }
+  [[nodiscard]] voters all_voters() const { return {*f.sm.inventory(), observer()}; }
   void break_path(std::uint64_t a, std::uint64_t b) { broken.insert({{a, b}, {b, a}}); }
   [[nodiscard]] node_observer observer() const {
     return [this](node_id id) {
-      node_observation out{
-          .answers = id.value() != dead, .witness = id.value() == witness, .votes = id.value() < 4};
+      node_observation out{.answers = id.value() != dead,
+                           .witness = id.value() == witness,
+                           .votes = id.value() <= last_voter};
       for (const auto& [from, to] : broken)
         if (from == id.value()) out.host.paths.faults.push_back({node_id{to}, false, verdict});
       return out;
@@ -77,6 +84,7 @@ struct absent_nodes : ::testing::Test {
   testing::fixture f;
   std::set<std::pair<std::uint64_t, std::uint64_t>> broken;
   path_verdict verdict = path_verdict::unreachable;
+  std::uint64_t last_voter = 3;
   std::uint64_t dead = 0;
   std::uint64_t witness = 0;
 };
@@ -120,6 +128,52 @@ TEST_F(absent_nodes, a_node_with_vms_must_reach_the_next_leader) {
   EXPECT_EQ(remove(3), "without node 3, " + text);
   break_path(3, 4);
   EXPECT_EQ(status_of(3), "") << "node 3 is of no use to it either";
+}
+
+TEST_F(absent_nodes, a_removal_that_restores_the_majority_must_not_cut_a_node_off) {
+  last_voter = 4;
+  break_path(1, 2);
+  break_path(1, 3);
+  EXPECT_THAT(status_of(4), HasSubstr("only 2 of 4"));
+  EXPECT_FALSE(refusal_of_removal(all_voters(), node_id{4})) << "node 1 has no VM to lose";
+  create_vms_on({1, 2});
+  EXPECT_EQ(remove(4),
+            "without node 4, node 1 would be cut off, because the path between node 1 and node 2 "
+            "is broken");
+}
+
+TEST_F(absent_nodes, any_voter_with_a_majority_may_stay_the_leader_unless_one_reaches_all) {
+  add_node(5);
+  last_voter = 5;
+  create_vms_on({1, 2, 3});
+  break_path(1, 2);
+  EXPECT_EQ(status_of(5), "") << "node 1 would hand over to node 3 or 4";
+  break_path(3, 4);
+  const std::string text =
+      "node 2 would be cut off, because the path between node 1 and node 2 is broken";
+  EXPECT_EQ(status_of(5), text) << "node 3 would be harmless, but it misses the empty node 4";
+  EXPECT_EQ(remove(5), "without node 5, " + text);
+  for (const int other : {1, 2, 3, 4}) EXPECT_EQ(status_of(other), "") << other;
+  broken.erase({3, 4});
+  break_path(3, 1);
+  EXPECT_EQ(status_of(5), "") << "node 4 reaches all";
+  witness = 4;
+  EXPECT_THAT(status_of(5), HasSubstr("would be cut off"));
+}
+
+TEST_F(absent_nodes, voters_are_spare_only_if_any_of_them_can_fail) {
+  add_node(5);
+  last_voter = 5;
+  EXPECT_EQ(all_voters().spare(), 2U);
+  break_path(1, 2);
+  EXPECT_EQ(all_voters().spare(), 2U) << "the third of the rest reaches both";
+  break_path(1, 3);
+  EXPECT_EQ(all_voters().spare(), 1U) << "the nodes 1 to 3 have no leader";
+  last_voter = 3;
+  broken.erase({1, 3});
+  EXPECT_EQ(all_voters().spare(), 0U);
+  dead = 3;
+  EXPECT_EQ(all_voters().spare(), 0U);
 }
 
 TEST_F(absent_nodes, a_witness_votes_but_leads_nobody) {
