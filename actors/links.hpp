@@ -45,6 +45,7 @@ namespace blixard::net {
 class tls_credentials;
 }
 namespace blixard::state {
+struct inventory;
 struct permissions_view;
 struct backup_view;
 enum class stay_for : std::uint8_t;
@@ -126,6 +127,7 @@ struct shared_info {
     return std::vector<net::peer_status>{};
   };
   atomic_value<std::vector<std::string>> service_addresses;  // writer: node-state, on the leader
+  atomic_value<state::inventory> inventory;                  // writer: node-state
   std::shared_ptr<net::tls_credentials> tls;                 // null without TLS
   /// Users, tokens and roles, as of the published applied index or later. Null until something has
   /// been applied. Writer: node-state, which then increments permissions_version (release).

@@ -176,6 +176,7 @@ void node_state::add_members(pb::Answer& answer) const {
 
 void node_state::on_inventory_changed() {
   const auto inventory = machine_.inventory();
+  info_.inventory.store(inventory);
   send(to_.cache, inventory_changed{inventory});
   metrics_.set(*inventory);
 }

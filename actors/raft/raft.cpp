@@ -366,14 +366,6 @@ void raft_driver::update_member_metrics(const conf_state& conf) {
   metrics_.learners.set(conf.learners.size() + conf.learners_next.size());
 }
 
-/// Publishes how many more voters can fail before the majority is lost.
-void raft_driver::update_spare_voters(const raft_view& view) {
-  const auto active = std::ranges::count_if(
-      view.peers, [](const auto& p) { return !p.learner && !p.recovering && p.recent_active; });
-  const auto majority = static_cast<std::ptrdiff_t>(view.conf.voters.size() / 2 + 1);
-  metrics_.spare_voters.set(std::max<std::ptrdiff_t>(active - majority, 0));
-}
-
 void raft_driver::update_peer_metrics(const raft::peer_status& p) {
   using metrics::metric;
   const auto last = member_.last().value();
@@ -405,7 +397,7 @@ void raft_driver::view_changed() {
       if (p.id != core.id()) update_peer_metrics(p);
     peers_.end_round();  // drops the series of removed members
   }
-  update_spare_voters(*view);
+  metrics_.spare_voters.set(member_.spare_voters(view->peers));
   info_.raft.store(std::move(view));
 }
 

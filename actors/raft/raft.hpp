@@ -67,6 +67,7 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   [[nodiscard]] bool is_present(node_id id) const override;
   [[nodiscard]] tl::expected<node_id, error> who_is_at(const std::string& address) const override;
   [[nodiscard]] std::uint32_t level() const override;
+  [[nodiscard]] inventory_ptr inventory() const override { return info_.inventory.load(); }
   void refuse(const origin& to, const error& why) override;
   void done(const origin& to, const std::string& message) override;
   void route(const origin& from, frame_ptr frame) override;
@@ -82,7 +83,6 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   void log(consensus::member_event what, node_id who, std::uint64_t a, std::uint64_t b) const;
   void publish();
   void update_member_metrics(const conf_state& conf);
-  void update_spare_voters(const raft_view& view);
   void update_peer_metrics(const raft::peer_status& p);
 
   const links& to_;

@@ -60,9 +60,9 @@ groups:
         annotations:
           summary: "one more node failure will stop the cluster"
           description: >-
-            The cluster has only the minimum number of voting nodes that it needs for a majority. Bring a node back
-            before you restart or update any other, or add a new node and remove the lost one. `blixard cluster status`
-            shows which nodes are not responding.
+            The cluster has only the minimum number of voting nodes that it needs for a majority, or a broken path makes
+            it depend on one of them. Bring a node back or repair the path before you restart or update any node, or add
+            a new node and remove the lost one. `blixard cluster status` shows which nodes and paths do not work.
       # kind: node.disk_full
       - alert: BlixardNodeDiskFull
         expr: >-

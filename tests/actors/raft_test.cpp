@@ -1,6 +1,8 @@
 // Tests of the Raft actor: which messages, writes and answers it sends, and when.
 #include <set>
 
+#include "runtime/consensus/member/lease_codec.hpp"
+#include "runtime/state/core/inventory.hpp"
 #include "tests/actors/raft_node.hpp"
 
 namespace blixard::actors::test {
@@ -99,6 +101,36 @@ void ask_to_remove_itself(raft_node& n) {
   const auto frame = frame::make({.kind = frame_kind::admin}, to_slice(remove));
   caf::anon_send(n.to.raft, admin_request{{.where = origin::kind::connection}, frame});
   n.run();
+}
+
+/// Both ends tell the leader that the paths from `node` to the others are down.
+void break_paths(raft_node& n, node_id node, const std::vector<node_id>& others) {
+  const auto report = [&n](node_id from, const std::vector<node_id>& unreached) {
+    consensus::lease_request what{.node = from};
+    for (const auto to : unreached)
+      what.host.paths.faults.push_back({to, false, path_verdict::unreachable});
+    caf::anon_send(n.to.raft, lease_frame{from, frame::make({}, encode_lease_request(what))});
+  };
+  report(node, others);
+  for (const auto other : others) report(other, {node});
+  n.run();
+}
+
+TEST(raft_actor, a_removal_is_refused_if_it_would_cut_off_a_learner_with_vms) {
+  raft_node n({node_id{1}, node_id{2}, node_id{3}}, 0, 0, {node_id{4}});
+  n.lead_three();
+  const auto nodes = std::make_shared<state::inventory>();
+  state::node_usage learner;
+  learner.id = node_id{4};
+  learner.info = std::make_shared<const pb::Node>();
+  learner.vms.at(pb::PHASE_RUNNING) = 1;
+  nodes->nodes.put(learner);
+  n.info.inventory.store(nodes);
+  break_paths(n, node_id{4}, {node_id{2}, node_id{3}});
+  ask_to_remove_itself(n);
+  ASSERT_EQ(n.seen.answers.size(), 1U);
+  EXPECT_THAT(answer_in(n.seen.answers[0].frame).message(),
+              testing::HasSubstr("without node 1, node 4 would be cut off"));
 }
 
 TEST(raft_actor, a_leader_transfers_leadership_and_forwards_its_own_removal) {
@@ -375,6 +407,13 @@ TEST(raft_actor, a_leader_reports_how_many_more_voters_may_fail) {
     n.tick(1);
   }
   EXPECT_THAT(spare(), testing::HasSubstr("blixard_raft_spare_voters 1\n"));
+  for (int i = 0; i < 30; ++i) {
+    break_paths(n, node_id{2}, {node_id{3}});
+    n.others_acknowledge(2);
+    n.tick(1);
+  }
+  ASSERT_TRUE(n.flags.is_leader());
+  EXPECT_THAT(spare(), testing::HasSubstr("blixard_raft_spare_voters 0\n"));
 }
 
 TEST(raft_actor, a_single_voter_evaluates_a_read_at_the_last_committed_index) {

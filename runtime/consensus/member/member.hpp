@@ -83,6 +83,10 @@ class member {
   [[nodiscard]] std::vector<raft::peer_status> peers(std::uint64_t silent_ns) {
     return ctx_.peers(silent_ns);
   }
+  /// Returns how many more voters can fail, given the result of peers().
+  [[nodiscard]] std::uint32_t spare_voters(std::vector<raft::peer_status> seen) const {
+    return membership_.spare_voters(std::move(seen));
+  }
 
  private:
   [[nodiscard]] slice copy_if_sparse(slice data, std::size_t arrived_bytes);

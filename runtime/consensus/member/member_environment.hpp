@@ -5,12 +5,17 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <tl/expected.hpp>
 
 #include "messages/errc.hpp"
 #include "runtime/consensus/member/envelopes.hpp"
 #include "runtime/consensus/member/running_clock.hpp"
+
+namespace blixard::state {
+struct inventory;
+}
 
 namespace blixard::consensus {
 
@@ -101,6 +106,8 @@ class member_environment {
       const std::string& address) const = 0;
   /// Returns the cluster's feature level (runtime/state/core/level.hpp).
   [[nodiscard]] virtual std::uint32_t level() const = 0;
+  /// Returns the nodes and their load, which may lag behind the log. Null at first.
+  [[nodiscard]] virtual std::shared_ptr<const state::inventory> inventory() const = 0;
 
   // --- responses to callers
   virtual void refuse(const origin& to, const error& why) = 0;

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "messages/check.hpp"
+#include "messages/domain/link_faults.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/faults/injected_recovery_bugs.hpp"
@@ -25,6 +27,35 @@ pb::NodeAddress audit_context(const pb::AdminRequest& request) {
   *context.mutable_who() = request.who();
   context.set_time_ms(request.time_ms());
   return context;
+}
+
+/// In `peers`, `recent_active` marks the members that answer. Only the paths to those count.
+state::voters voters_among(const member_context& ctx, std::vector<raft::peer_status> peers) {
+  std::erase_if(peers, [](const auto& p) { return !p.recent_active; });
+  std::ranges::sort(peers, {}, &raft::peer_status::id);
+  const state::inventory no_nodes;
+  const auto known = ctx.env.inventory();
+  const auto& in = known ? *known : no_nodes;
+  const auto is_broken = [&](node_id a, node_id b) {
+    const auto* first = in.find(a);
+    const auto* second = in.find(b);
+    return state::is_path_broken(a, ctx.hosts.of(a).paths, b, ctx.hosts.of(b).paths) ||
+           (first != nullptr && second != nullptr && are_apart(*first->info, *second->info));
+  };
+  const auto& conf = ctx.core.configuration();
+  state::voter_list all;
+  for (const auto v : conf.voters) {
+    const auto own = std::ranges::find(peers, v, &raft::peer_status::id);
+    auto& voter = *all.Add();
+    voter.set_node(v.value());
+    voter.set_is_witness(conf.is_witness(v));
+    if (own == peers.end()) continue;
+    // A recovering node cannot vote yet.
+    voter.set_answers(!own->recovering && !ctx.hosts.of(v).drive.is_stalled());
+    for (const auto& other : peers)
+      if (is_broken(v, other.id)) voter.add_unreached(other.id.value());
+  }
+  return {in, std::move(all)};
 }
 
 }  // namespace
@@ -146,21 +177,14 @@ std::optional<error> membership::check_remove(node_id id) const {
   if (!conf.contains(id))
     return make_error(errc::not_found, "node " + to_string(id) + " is not a member",
                       "see `cluster status`");
-  const auto peers = ctx_.core.status().peers;
-  state::voter_list all;
-  for (const auto v : conf.voters) {
-    const auto p = std::ranges::find(peers, v, &raft::peer_status::id);
-    auto& voter = *all.Add();
-    voter.set_node(v.value());
-    // A recovering node cannot vote yet.
-    voter.set_answers(is_present(v) && (p == peers.end() || !p->recovering));
-    voter.set_is_witness(conf.is_witness(v));
-    for (const auto other : conf.voters)
-      if (state::is_path_broken(v, ctx_.hosts.of(v).paths, other, ctx_.hosts.of(other).paths))
-        voter.add_unreached(other.value());
-  }
-  const state::inventory no_nodes;  // the VMs are for the workflow to judge
-  return state::refusal_of_removal(state::voters{no_nodes, std::move(all)}, id);
+  auto peers = ctx_.core.status().peers;
+  for (auto& p : peers) p.recent_active = is_present(p.id);
+  return state::refusal_of_removal(voters_among(ctx_, std::move(peers)), id);
+}
+
+std::uint32_t membership::spare_voters(std::vector<raft::peer_status> peers) const {
+  std::erase_if(peers, [](const auto& p) { return p.learner; });
+  return voters_among(ctx_, std::move(peers)).spare();
 }
 
 void membership::remove(const admin_request& request, node_id id) {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "runtime/consensus/member/member_context.hpp"
 #include "runtime/consensus/member/voter_set.hpp"
@@ -37,6 +38,7 @@ class membership {
   void set_voter_set(voter_set e) { voter_set_ = std::move(e); }
   void on_leader_changed(node_id leader);
   void on_conf_changed(const conf_state& conf);
+  [[nodiscard]] std::uint32_t spare_voters(std::vector<raft::peer_status> peers) const;
 
   // --- removal notices
   /// Notifies `node`, which is not in this node's configuration, that it was removed. Otherwise it

@@ -110,6 +110,9 @@ class driver final : private consensus::member_environment,
     return world_.who_is_at(*net::address::parse(where));
   }
   [[nodiscard]] std::uint32_t level() const override { return machine().inventory()->level; }
+  [[nodiscard]] std::shared_ptr<const state::inventory> inventory() const override {
+    return machine().inventory();
+  }
   void refuse(const consensus::origin& to, const error& why) override;
   void done(const consensus::origin& to, const std::string& message) override;
   void route(const consensus::origin& from, frame_ptr frame) override;
