@@ -1,8 +1,11 @@
 // The end of each run with --lasting: asks the leader whether the cluster can do without a node
-// (runtime/state/core/majority.hpp), switches that node off while the faults go on, and compares.
+// (runtime/state/core/majority.hpp), switches that node off or removes it while the faults go on,
+// and compares.
 //
 // A yes must be true under all faults. A no must be true if the faults leave no doubt, because
-// nodes and paths either work or are dead. Otherwise it may be caution.
+// nodes and paths either work or are dead. Otherwise it may be caution. It is also true if another
+// winner of the election would have cut a node off.
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <string>
@@ -30,6 +33,7 @@ struct world::absence {
 
   /// The leader is the likeliest node to hold the others together.
   [[nodiscard]] node_id drawn_node() const {
+    if (faults.only_hub && !w.dice_.one_in(4)) return faults.only_hub;
     std::vector<node_id> up;
     for (const auto& [id, m] : w.members_)
       if (m.process) up.push_back(id);
@@ -44,19 +48,53 @@ struct world::absence {
     return out;
   }
 
+  [[noreturn]] void fail(const pb::Forecast& forecast, const std::string& what) const {
+    throw failure("forecasts are true", "without node " + std::to_string(forecast.off(0)) + ", " +
+                                            what + "; the forecast was " +
+                                            forecast.ShortDebugString() + w.describe_nodes());
+  }
+
+  void ask_leader(const std::function<void(driver&)>& request) const {
+    if (w.leader() != nullptr) w.run_now(w.leader()->core().id(), request);
+    run_for(5 * second);
+  }
+
+  /// The leader must decide as forecast. A removal that it refuses is then forced, to see the harm.
+  /// Returns false if the node remains a member, which partial faults can cause.
+  [[nodiscard]] bool remove(node_id node, const pb::Forecast& forecast) const {
+    const bool is_safe = describe::can_do_without(forecast);
+    if (!is_safe && !faults.are_clear_cut) return false;
+    // As a client does, it repeats the request if a leader's handover has failed.
+    for (int attempt = 0; attempt < (is_safe ? 6 : 1) && !w.removed_.contains(node); ++attempt)
+      ask_leader([node](driver& d) { d.remove(node); });
+    if (!faults.are_clear_cut) return w.removed_.contains(node);
+    if (w.removed_.contains(node) != is_safe)
+      fail(forecast, is_safe ? "the removal fails" : "the removal is not refused");
+    if (is_safe) return true;
+    ask_leader([node](driver& d) {
+      d.change_membership({.changes = {{raft::conf_op::remove, node}}});
+    });
+    return true;
+  }
+
+  /// Returns true if the leader has only been elected by chance, because it misses a node.
+  [[nodiscard]] bool has_partial_leader() const {
+    return w.leader() != nullptr && std::ranges::any_of(w.members_, [this](const auto& one) {
+             const auto& [id, m] = one;
+             return m.process && !w.can_connect(w.leader()->core().id(), id);
+           });
+  }
+
   void run() const {
     const auto off = drawn_node();
     auto& leader = *w.leader();
-    const auto forecast =
-        state::voters{*leader.machine().inventory(), leader.observer()}.without(off);
+    const state::voters all{*leader.machine().inventory(), leader.observer()};
+    const bool is_removed = leader.core().configuration().is_voter(off) && w.dice_.one_in(2);
+    const auto forecast = is_removed ? all.after_removal(off) : all.without(off);
     const auto vms = vms_that_stay(off);
-    const auto fail = [&](const std::string& what) {
-      throw failure("forecasts are true", "without node " + to_string(off) + ", " + what +
-                                              "; the forecast was " + forecast.ShortDebugString() +
-                                              w.describe_nodes());
-    };
+    if (is_removed && !remove(off, forecast)) return;
     auto& gone = w.members_.at(off);
-    w.stop(gone, true);
+    if (gone.process) w.stop(gone, true);
     ++gone.incarnation;  // cancels its restart
     run_for(20 * second);
     bool is_any_frozen = false;
@@ -64,13 +102,14 @@ struct world::absence {
       for (const auto& [vm, home] : vms) {
         if (w.runs_unpaused(vm, home)) continue;
         if (describe::can_do_without(forecast))
-          fail("the VM of node " + to_string(home) + " is paused or stopped");
+          fail(forecast, "the VM of node " + to_string(home) + " is paused or stopped");
         is_any_frozen = true;
       }
     });
+    const bool was_lucky = !forecast.cut_off().empty() && has_partial_leader();
     if (faults.are_clear_cut && !describe::can_do_without(forecast) && !vms.empty() &&
-        !is_any_frozen)
-      fail("all other VMs keep running");
+        !is_any_frozen && !was_lucky)
+      fail(forecast, "all other VMs keep running");
   }
 };
 

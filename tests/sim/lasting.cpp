@@ -6,6 +6,7 @@
 // of the network instead (lasting_links.cpp).
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
 
 #include "messages/proto.hpp"
@@ -39,7 +40,7 @@ struct world::lasting {
   const bool are_all_slow = w.options_.seed % 20 == 0;
   std::map<node_id, plan> plans = {};
   std::map<std::uint64_t, node_id> homes =
-      w.start_vm_on_each_node();  // by VM: the host that it last ran on
+      w.start_vms(false);  // by VM: the host that it last ran on
   std::map<std::uint64_t, std::pair<node_id, std::uint64_t>> targets =
       {};  // by VM: where, and when
   std::uint64_t elected_at = 0;
@@ -179,10 +180,13 @@ struct world::lasting {
   }
 };
 
-std::map<std::uint64_t, node_id> world::start_vm_on_each_node() {
+std::map<std::uint64_t, node_id> world::start_vms(bool leaves_nodes_empty) {
+  std::set<node_id> hosts;
   for (const auto until = now_ + 3'000 * ms; now_ < until;) step();
   for (const auto& [id, m] : members_) {
-    if (m.where.witness || leader() == nullptr) continue;
+    if (m.where.witness || (leaves_nodes_empty && dice_.one_in(2))) continue;
+    hosts.insert(id);
+    if (leader() == nullptr) continue;
     pb::Command c;
     auto& spec = *c.mutable_vm_create()->mutable_spec();
     spec.set_name("on" + to_string(id));
@@ -194,7 +198,7 @@ std::map<std::uint64_t, node_id> world::start_vm_on_each_node() {
   for (const auto until = now_ + 1'000 * ms; now_ < until;) step();
   std::map<std::uint64_t, node_id> homes;
   for (const auto& [id, m] : members_) {
-    if (m.where.running.empty() && !m.where.witness)
+    if (m.where.running.empty() && hosts.contains(id))
       throw failure("VMs start", "node " + to_string(id) + " runs no VM" + describe_nodes());
     for (const auto vm : m.where.running) homes[vm] = id;
   }

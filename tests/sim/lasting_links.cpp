@@ -2,7 +2,7 @@
 //
 // Either up to three paths break, in one direction or both, for good or again and again, while one
 // voter keeps all its paths. Or the link of one host flaps, and that host asks to drop a replica as
-// its relays would.
+// its relays would. Some nodes have no VMs.
 #include <algorithm>
 #include <string>
 #include <vector>
@@ -30,9 +30,10 @@ struct world::lasting_links {
   };
 
   world& w;
-  const std::map<std::uint64_t, node_id> homes = w.start_vm_on_each_node();
+  const std::map<std::uint64_t, node_id> homes = w.start_vms(true);
   std::vector<cut> cuts = {};
   node_id hub = {};  // a voter that can lead, and has no fault
+  node_id only_hub = {};
   node_id flapping_host = {};
 
   [[noreturn]] void fail(const char* check, std::string what) const {
@@ -48,10 +49,21 @@ struct world::lasting_links {
       if (const node_id id{1 + w.dice_.below(w.initial_nodes_)}; fits(id)) return id;
   }
 
+  /// Breaks a path of every node but the hub, for good.
+  void plan_single_hub() {
+    for (const auto& [from, m] : w.members_)
+      if (from != hub && std::ranges::none_of(cuts, [&](const cut& c) { return c.touches(from); }))
+        cuts.push_back({.from = from,
+                        .to = any_node([&](node_id id) { return id != hub && id != from; }),
+                        .begins_at = w.now_ + 10 * second});
+    only_hub = hub;
+  }
+
   void plan_faults() {
     auto& d = w.dice_;
     const auto& conf = w.leader()->core().configuration();
     hub = any_node([&](node_id id) { return conf.is_voter(id) && !conf.is_witness(id); });
+    if (w.initial_nodes_ <= 5 && d.one_in(3)) return plan_single_hub();
     const bool is_host = d.one_in(3);
     const auto count = is_host || w.initial_nodes_ == 3 ? 1 : d.between(1, 3);
     for (auto at = w.now_ + 10 * second; cuts.size() < count;) {
@@ -130,7 +142,8 @@ struct world::lasting_links {
     if (w.leader() == nullptr || w.counts_.elections != elections)
       fail("leadership settles", "no leader has lasted");
     w.check_absence({[this] { inject(); }, flapping_host,
-                     std::ranges::all_of(cuts, [](const cut& c) { return c.up_ns == 0; })});
+                     std::ranges::all_of(cuts, [](const cut& c) { return c.up_ns == 0; }),
+                     only_hub});
   }
 };
 

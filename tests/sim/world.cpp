@@ -90,6 +90,8 @@ void world::choose_parameters() {
   c.learner_ticks = options_.seed % 4 < 2 ? c.heartbeat_ticks : 0;
   settings_.voters = options_.seed % 4 == 1 ? 3 : 5;
   initial_nodes_ = options_.nodes != 0 ? options_.nodes : dice_.one_in(3) ? 5 : 3;
+  if (options_.lasting && options_.nodes == 0 && options_.seed % 4 == 3)
+    initial_nodes_ = dice_.between(3, 5);  // for bad links between an even number of voters too
 }
 
 // Makes the disks so small that the log alone fills them, and only lack of space triggers a

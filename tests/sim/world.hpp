@@ -325,7 +325,7 @@ class world final : public host {
   void use_real_timings();
   void run_with_lasting_faults();
   /// Returns the node of each VM.
-  std::map<std::uint64_t, node_id> start_vm_on_each_node();
+  std::map<std::uint64_t, node_id> start_vms(bool leaves_nodes_empty);
   [[nodiscard]] bool runs_unpaused(std::uint64_t vm, node_id node) const;
 
   // absence.cpp
@@ -333,6 +333,7 @@ class world final : public host {
     std::function<void()> inject;
     node_id unsteady_host;  // its VMs may be paused at any time
     bool are_clear_cut = false;
+    node_id only_hub = {};  // no other node has all its paths
   };
   struct absence;
   /// Precondition: there is a leader.
