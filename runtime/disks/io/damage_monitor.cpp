@@ -44,14 +44,15 @@ bool add_saved(const std::string& directory, const pb::Disk& disk, pb::CopiesCha
   return !std::ranges::equal(recorded, to.saved(), {}, {}, &pb::SavedBlocks::SerializeAsString);
 }
 
-bool has_checksum(const std::string& path, std::uint64_t bytes, std::uint64_t range,
-                  block_sum sum) {
+/// Returns the block's checksum or unreadable_sum, or nothing if the file cannot be opened.
+std::optional<block_sum> checksum_in(const std::string& path, std::uint64_t bytes,
+                                     std::uint64_t range) {
   const auto begin = range * range_bytes;
   const unique_fd file{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-  if (!file || begin >= bytes) return false;
+  if (!file || begin >= bytes) return std::nullopt;
   std::vector<std::byte> block(std::min<std::uint64_t>(bytes - begin, range_bytes));
   (void)::posix_fadvise(file.get(), static_cast<off_t>(begin), range_bytes, POSIX_FADV_DONTNEED);
-  return read_at(file.get(), begin, block) && block_sum_of(block) == sum;
+  return read_at(file.get(), begin, block) ? block_sum_of(block) : replication::unreadable_sum;
 }
 
 /// The directory of a replica that was removed goes with its last set.
@@ -117,17 +118,19 @@ damage_monitor::disk_ptr damage_monitor::record_of(const std::string& disk) cons
 }
 
 mend_fn damage_monitor::mender_for(const std::string& disk) {
-  if (!record_of(disk)) return {};
-  return [this, disk](const damaged_block& wanted) {
+  const auto before = record_of(disk);
+  if (!before) return {};
+  return [this, disk, repaired_index = before->repaired_index()](const damaged_block& wanted) {
     const auto record = record_of(disk);
     if (!record) return false;
+    const auto salvaged = block_sum_of(wanted.into);
     const bool is_mended = fetch(*record, wanted);
     const auto good = is_mended ? block_sum_of(wanted.into) : wanted.found.stored.required();
     const std::scoped_lock lock{mutex_};
     auto& pending = damage_[record->id()];
     pending.attempts = 0;
     if (pending.blocks.size() < replication::differences_max)
-      pending.blocks[wanted.found.range] = {wanted.found, good};
+      pending.blocks[wanted.found.range] = {wanted.found, good, salvaged, repaired_index};
     return is_mended;
   };
 }
@@ -163,7 +166,8 @@ bool damage_monitor::fetch(const pb::Disk& disk, const damaged_block& wanted) {
 
 // ---------------------------------------------------------------- reports
 
-/// Blocks that have been rewritten since they were found are only counted.
+/// Blocks that have their right content again are only counted. After a repair of the disk, the
+/// others are reported only if they are still as they were found.
 void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
                                 pb::CopiesChange& to) {
   std::unique_lock lock{mutex_};
@@ -172,11 +176,15 @@ void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
   const auto blocks = pending->second.blocks;
   lock.unlock();
   for (const auto& [range, block] : blocks) {
-    if (block.good != 0 && has_checksum(file, disk.bytes(), range, block.good)) {
+    const bool may_be_repaired = block.repaired_index != disk.repaired_index();
+    const auto now =
+        block.good != 0 || may_be_repaired ? checksum_in(file, disk.bytes(), range) : std::nullopt;
+    if (block.good != 0 && now == block.good) {
       if (!block.last_report_ms || block.last_report_ms == disk.damage_reported_ms())
         to.mutable_verified()->set_rewritten(to.verified().rewritten() + 1);
       continue;
     }
+    if (may_be_repaired && now != replication::unreadable_sum && now != block.salvaged) continue;
     auto& one = *to.add_damage();
     one.set_block(range);
     one.set_first(block.found.sum);

@@ -51,6 +51,9 @@ class damage_monitor {
   struct finding {
     replication::anomaly found;
     block_sum good = 0;  // the checksum of the right content, if that is known
+    /// That of the damaged content, with zeroes for what was unreadable, as a move writes it.
+    block_sum salvaged = 0;
+    std::uint64_t repaired_index = 0;  // the disk's, before the block was read
     /// Disk.damage_reported_ms when it was first proposed.
     std::optional<std::int64_t> last_report_ms = {};
   };

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <filesystem>
 
 #include "messages/uuid.hpp"
 #include "runtime/disks/files/checksums.hpp"
@@ -68,6 +69,42 @@ TEST(damage_monitor, lists_damaged_blocks_and_counts_repaired_ones_until_that_is
   EXPECT_THAT(next_report(1), ::testing::ElementsAre(1U, 2U)) << "the first report was lost";
   record_report(2);
   EXPECT_THAT(next_report(0), ::testing::ElementsAre(1U, 2U));
+}
+
+TEST(damage_monitor, after_a_repair_it_reports_only_blocks_that_are_as_they_were_found) {
+  constexpr std::uint64_t bytes = 4 * range_bytes;
+  const directory local;
+  const auto file = replica_file::open(local.path(), disk_uuid, bytes, "{}");
+  ASSERT_TRUE(file) << file.error().message;
+  auto disk = std::make_shared<pb::Disk>();
+  disk->set_id(uuid_of(disk_uuid));
+  disk->set_bytes(bytes);
+  disk->add_copies()->set_node(1);
+  damage_monitor monitor{local.path(), {node_id{1}, cluster, {}, {}, {}}};
+  monitor.set_disks("7", {disk});
+  monitor.set_cluster(cluster, [](node_id) { return std::string{}; });
+  const auto mend = monitor.mender_for(disk_uuid);
+  ASSERT_TRUE(mend);
+
+  // No block has a checksum. The first is repaired, a move has replaced the second with zeroes,
+  // and the last cannot be read.
+  std::vector<std::byte> zeroes(range_bytes);
+  for (const std::uint64_t range : {0, 1, 3}) EXPECT_FALSE(mend({{.range = range}, zeroes}));
+  ASSERT_TRUE(file->write(0, std::vector(range_bytes, std::byte{'g'})));
+  std::filesystem::resize_file(directory_of(local.path(), disk_uuid) + "/data", 3 * range_bytes);
+  disk = std::make_shared<pb::Disk>(*disk);
+  disk->set_repaired_index(9);
+  monitor.set_disks("7", {disk});
+
+  const auto deadline = std::chrono::steady_clock::now() + 60s;
+  std::vector<std::uint64_t> blocks;
+  while (blocks.empty() && std::chrono::steady_clock::now() < deadline) {
+    std::this_thread::sleep_for(10ms);
+    for (const auto& report : monitor.take_reports())
+      for (const auto& one : report.damage())
+        if (report.repaired_index() == 9) blocks.push_back(one.block());
+  }
+  EXPECT_THAT(blocks, ::testing::ElementsAre(1U, 3U));
 }
 
 }  // namespace
