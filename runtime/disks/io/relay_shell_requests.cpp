@@ -289,7 +289,10 @@ void relay_shell::on_file_result(std::uint32_t number, int code) {
   auto& file = files_[o.part.disk];
   switch (o.now) {
     case op::step::read:
-      if (code == 0) return answer(number, 0);
+      if (code == 0) {
+        relay_->was_read(layout_.ranges_of(o.part));
+        return answer(number, 0);
+      }
       on_unreadable(layout_.ranges_of(o.part));
       return read_remote(number);
     case op::step::find_extent:

@@ -42,7 +42,8 @@ struct backlog {
         missed(ranges),
         todo(ranges),
         unsynced(ranges),
-        syncing(ranges) {}
+        syncing(ranges),
+        read_by_guest(ranges) {}
 
   /// Any range may differ, until the change maps have been asked which ones are `unknown`.
   bool may_differ_anywhere = true;
@@ -54,6 +55,8 @@ struct backlog {
   range_set unsynced;  // sent, but a power failure could lose them
   /// Sent, and covered by the sync in progress. During a round: guest writes that no sync covers.
   range_set syncing;
+  /// With peer::may_lack_last_writes: the guest may rely on local data that the replica lacks.
+  range_set read_by_guest;
 
   [[nodiscard]] bool needs_comparison() const noexcept {
     return may_differ_anywhere || !unknown.empty() || !unread.empty();
@@ -122,6 +125,8 @@ struct peer {
   bool has_old_writes = false;
   // Until it first connects: the stamp that would prove this; 0: none would.
   std::uint64_t has_old_writes_with = 0;
+  // True from a crash until it is mirroring: it may differ in writes that were not acknowledged.
+  bool may_lack_last_writes = false;
   bool is_overruled = false;  // the user's repair overwrites it
   /// It has replaced an unreadable local block, which the cluster must know before a vote.
   bool is_unreported_source = false;

@@ -238,6 +238,8 @@ class relay {
   /// replica can take over, and the guest gets the error. If the drive `hangs`, its requests cannot
   /// be completed without it, so the guest is killed.
   [[nodiscard]] bool drive_failed(std::string why, bool hangs, std::uint64_t now_ms);
+  /// Reports that the guest has read these local ranges. No older version may replace them then.
+  void was_read(range_run ranges) noexcept;
   /// Reports local ranges that cannot be read. They are rewritten from another replica.
   void unreadable(range_run ranges, std::uint64_t now_ms);
   /// Reports that a job for this replica has failed because of the local file.

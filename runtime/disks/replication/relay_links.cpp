@@ -134,7 +134,7 @@ void relay::update_mode(std::size_t slot, clock_ms now_ms) {
   // This guest has not written yet, but if an earlier one left the disks open, any replica may
   // differ.
   const bool may_differ = !is_writer_ && decision_.open;
-  if (may_differ) p.ranges.may_differ_anywhere = true;
+  if (may_differ) p.ranges.may_differ_anywhere = p.may_lack_last_writes = true;
   if (!is_writer_) {
     const bool has_all =
         may_be_in_sync(p) && !decision_.is_rolled_back &&

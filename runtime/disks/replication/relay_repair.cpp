@@ -118,8 +118,16 @@ bool relay::can_read_from(node_id replica, range_run ranges) const noexcept {
                (drive_ != drive::works || !has_known_damage(*one, ranges));
       }))
     return false;
-  return p->has_old_writes && p->ranges.missed.lacks(ranges) == ranges.count &&
-         p->ranges.todo.lacks(ranges) == ranges.count && !is_copying(replica, ranges);
+  const auto is_outside = [ranges](const range_set& set) {
+    return set.lacks(ranges) == ranges.count;
+  };
+  return p->has_old_writes && is_outside(p->ranges.missed) && is_outside(p->ranges.todo) &&
+         is_outside(p->ranges.read_by_guest) && !is_copying(replica, ranges);
+}
+
+void relay::was_read(range_run ranges) noexcept {
+  for (const auto& p : peers_)
+    if (p && p->may_lack_last_writes) p->ranges.read_by_guest.insert(ranges);
 }
 
 /// Adds a repair of the local replica from any other. It replaces one that has failed, or that
@@ -222,16 +230,19 @@ void relay::on_local_repair(std::uint64_t range, const peer* source) {
   }
 }
 
-/// Repairs the replicas that were sent the damage while no good version was within reach.
+/// Repairs the replicas that were sent the damage while no good version was within reach. The range
+/// is dirty until then, so that a replica that is lost meanwhile gets it when it returns.
 void relay::pass_repair_on(std::uint64_t range) {
-  for (const auto& p : peers_)
-    if (p && gets_all_writes(p->node) && has_known_damage(*p, {range, 1}) &&
-        repairs_.size() < repairs_max)
+  for (const auto& p : peers_) {
+    if (!p || !gets_all_writes(p->node) || !has_known_damage(*p, {range, 1})) continue;
+    p->ranges.missed.insert(range);
+    if (repairs_.size() < repairs_max)
       repairs_.push_back({.range = range,
                           .fix = {any_content},
                           .target = p->node,
                           .verified = p->node,
                           .counts = false});
+  }
 }
 
 void relay::repaired(std::uint32_t number, bool is_done, std::uint64_t now_ms) {
@@ -246,6 +257,12 @@ void relay::repaired(std::uint32_t number, bool is_done, std::uint64_t now_ms) {
   if (is_done && !r.verified && p != nullptr && !gets_all_writes(p->node)) pass_repair_on(r.range);
   if (is_done && p != nullptr && !r.verified && r.fix.intact == 0 && decision_.replicas.size() > 2)
     p->is_unreported_source = true;
+  if (is_connected && r.target && gets_all_writes(p->node) && p->ranges.missed.contains(r.range)) {
+    if (is_done)
+      p->ranges.missed.erase(r.range, r.range + 1);
+    else
+      postpone(*p, "a damaged block of it could not be repaired", now_ms);
+  }
   if (is_done && r.verified && r.counts) {
     scan_->found.repaired({block_at(r.range), r.with, r.target ? r.target : settings_.self, r.fix});
   } else if (!is_done && !r.verified) {  // it waits for another one

@@ -322,6 +322,8 @@ void relay::start_mirroring(peer& p, clock_ms now_ms) {
   p.status = replica_status::mode::mirroring;
   p.mirroring_since_ms = now_ms;
   p.has_old_writes = true;
+  p.may_lack_last_writes = false;
+  p.ranges.read_by_guest.clear();
   p.ranges.count_syncing_as_unsynced();
   p.ranges.disputed.clear();
   p.is_overruled = false;

@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <map>
+#include <optional>
 #include <vector>
 
 #include "runtime/disks/replication/tally.hpp"
@@ -115,6 +117,91 @@ TEST(evidence, a_resynchronisation_reports_bad_ranges_and_spoils_no_replica_for_
   auto many = resynchronised_despite_bad_ranges(differences_max + 1);
   EXPECT_EQ(many.why(remote_id), source_is_damaged);
   EXPECT_EQ(many->decided().replicas.at(1).state, replica_state::out);
+}
+
+/// A running guest with three replicas, whose jobs succeed and whose changes the cluster accepts.
+struct three_replicas {
+  three_replicas() {
+    for (const auto node : {remote_id, third_id}) r.connect(node, complete_stamp(5));
+    (void)run_until_remote_repair();
+    r.decide_open();
+    (void)run_until_remote_repair();
+  }
+  void lose(node_id node) {
+    r->lost(node, "reset", r.now());
+    (void)run_until_remote_repair();
+  }
+  void reconnect(node_id node) { r.connect(node, stamps.at(node)); }
+
+  std::optional<action> run_until_remote_repair() {
+    for (int round = 0; round < 100; ++round) {
+      const auto repairs = r.take_actions(kind::repair_remote);
+      if (!repairs.empty()) return repairs.front();
+      for (const auto& a : r.take_actions()) complete(a);
+      for (const auto node : {remote_id, third_id}) {
+        if (r.proposes(change::out, node)) r.decide_state(node, replica_state::out);
+        if (r.proposes(change::rewrite, node)) r.decide_state(node, replica_state::rewritten);
+        if (r.proposes(change::in_sync, node)) r.decide_state(node, replica_state::in_sync);
+      }
+      r.advance(20);
+    }
+    return std::nullopt;
+  }
+  void complete(const action& a) {
+    if (a.what == kind::write_stamp) stamps[a.replica] = a.mark;
+    if (a.what == kind::copy_ranges && a.replica == remote_id) copied.push_back(a.ranges.first);
+    if (a.what == kind::pause_guest)
+      r->paused(r.now());
+    else if (a.what == kind::repair_local)
+      r->repaired(a.job, true, r.now());
+    else if (a.job != 0)
+      r->finished(a.job, 0, r.now());
+  }
+
+  rig r{std::vector(3, replica_state::in_sync)};
+  std::map<node_id, stamp> stamps;
+  std::vector<std::uint64_t> copied;  // the ranges that node 2 was sent
+};
+
+TEST(evidence, a_replica_that_misses_a_repair_gets_the_range_when_it_returns) {
+  enum class outcome : std::uint8_t { done, link_lost, refused };
+  for (const auto how : {outcome::done, outcome::link_lost, outcome::refused}) {
+    SCOPED_TRACE(static_cast<int>(how));
+    three_replicas all;
+    auto& r = all.r;
+    all.lose(third_id);
+    r.decide([](decision& d) {
+      d.differences = {{0, 7, unreadable_sum, 0, remote_id}};
+      rig::of(d, local_id).sources = {third_id};  // so that the relay need not report that
+    });
+    r->unreadable({7, 1}, r.now());
+    all.reconnect(third_id);
+    const auto passed_on = all.run_until_remote_repair().value_or(action{});
+    ASSERT_EQ(passed_on.replica, remote_id);
+    if (how == outcome::link_lost) r->lost(remote_id, "reset", r.now());
+    r->repaired(passed_on.job, how == outcome::done, r.now());
+    EXPECT_EQ(r.mode_of(remote_id) == mode::mirroring, how == outcome::done);
+    all.lose(remote_id);
+    all.reconnect(remote_id);
+    EXPECT_FALSE(all.run_until_remote_repair());
+    EXPECT_EQ(r.mode_of(remote_id), mode::mirroring);
+    EXPECT_EQ(all.copied, std::vector<std::uint64_t>(how == outcome::done ? 0 : 1, 7));
+  }
+}
+
+TEST(evidence, after_a_crash_no_uncompared_replica_replaces_what_the_guest_has_read) {
+  for (const bool has_crashed : {false, true}) {
+    rig r({replica_state::in_sync, replica_state::in_sync}, has_crashed);
+    r.connect(remote_id, complete_stamp(5));
+    r.finish_jobs();
+    r.decide_open();
+    r->was_read({7, 1});
+    EXPECT_TRUE(r->can_read_from(remote_id, {6, 1}));
+    EXPECT_EQ(r->can_read_from(remote_id, {6, 2}), !has_crashed);
+    r.catch_up();
+    r->was_read({7, 1});
+    EXPECT_TRUE(r->can_read_from(remote_id, {6, 2}));
+  }
 }
 
 }  // namespace
