@@ -173,6 +173,22 @@ void keep_diverged(const command_context& w, pb::Node& node, held_file file,
   }
 }
 
+/// Returns true if the file has the disk's id, but the cluster has no record of it and no plan for
+/// it. A survey judges the files of a former cluster.
+bool is_unknown_copy(const pb::Node& node, const pb::Disk& disk, const pb::KeptFiles& files) {
+  const bool is_for_survey = disk.has_survey() || (disk.has_origin() && files.found().is_foreign());
+  const bool is_replica = replica_on(disk.copies(), node_id{node.id()}) != nullptr;
+  const bool is_handled = awaits_removal(node, files.id()) || awaits_new_id(node, files.id());
+  return !disk.format().empty() && !is_for_survey && !is_replica && !is_handled;
+}
+
+/// The cluster keeps no record of a renamed file. It learns of that from its node's reports, which
+/// have only the id, so the id itself has to say that the file is harmless.
+std::string with_old_replica_mark(std::string id) {
+  id.replace(uuid_bytes - old_replica_mark.size(), old_replica_mark.size(), old_replica_mark);
+  return id;
+}
+
 /// Returns true if the file is a replica that was dropped while its node could not be told, as that
 /// of a removed node is. Other replicas had all its writes, unless it was given up.
 bool is_old_replica(const command_context& w, const pb::Node& node, const pb::Disk& disk,
@@ -493,15 +509,11 @@ void rename_unknown_copies(const command_context& w, pb::Node& node) {
   if (w.level() < rescue_level || injected(replication_bug::kept_copy_overwritten)) return;
   for (const auto& files : node.kept()) {
     const auto* disk = files.has_found() ? living_disk(w.vms_and_nodes, files.id()) : nullptr;
-    // A survey judges the files of a former cluster.
-    if (disk != nullptr && !disk->format().empty() && !disk->has_survey() &&
-        !(disk->has_origin() && files.found().is_foreign()) &&
-        replica_on(disk->copies(), node_id{node.id()}) == nullptr &&
-        !awaits_removal(node, files.id()) && !awaits_new_id(node, files.id()) &&
-        !request_new_id(w, node, files.id()).empty() && is_old_replica(w, node, *disk, files)) {
-      auto& id = *node.mutable_survey()->mutable_diverged()->rbegin()->mutable_new_id();
-      id.replace(uuid_bytes - old_replica_mark.size(), old_replica_mark.size(), old_replica_mark);
-    }
+    if (disk == nullptr || !is_unknown_copy(node, *disk, files)) continue;
+    const auto new_id = request_new_id(w, node, files.id());
+    if (!new_id.empty() && is_old_replica(w, node, *disk, files))
+      node.mutable_survey()->mutable_diverged()->rbegin()->set_new_id(
+          with_old_replica_mark(new_id));
   }
 }
 
