@@ -17,7 +17,7 @@ namespace blixard {
 [[nodiscard]] inline bool can_be_verified(const pb::Vm& vm, std::uint32_t level) noexcept {
   const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
   const bool is_idle = level >= stored_checksums_level && vm.desired() == pb::DESIRED_STOPPED &&
-                       can_copy_disks(vm) &&
+                       can_copy_disks(vm, level) &&
                        std::ranges::none_of(vm.disks(), &pb::Disk::has_rollback);
   // A single replica is checked against its checksums, or for the damage that a copy has found.
   const bool has_evidence = vm.spec().tracks_changes() ||

@@ -97,7 +97,7 @@ std::vector<turn_controller::candidate> turn_controller::candidates(const state:
       one.replica = c;
       one.usable = std::ranges::count_if(vm.disks(0).copies(), is_readable, &pb::Disk::Copy::node);
       one.priority = vm.spec().priority();
-      one.is_idle = !disk.empty() || has_idle_disks(vm);
+      one.is_idle = !disk.empty() || has_idle_disks(vm, in->level);
       one.is_for_migration = vm.move_to() == c.node();
       one.can_run = (has_guest || one.is_idle) && is_readable(c.turn().source()) &&
                     usability(c.node()) < pb::Disk::POOL_UNAVAILABLE;

@@ -160,6 +160,11 @@ class idle_replicas::planner {
     return true;
   }
 
+  /// Such a disk follows the VM's other disks without a task (can_copy_disks()).
+  [[nodiscard]] static bool lacks_file(const item& it, std::uint32_t index) {
+    return it.of.vm && awaits_its_image(*it.disks[index]);
+  }
+
   [[nodiscard]] idle_task task_for(const item& it, std::uint32_t index) const {
     const auto& disk = *it.disks[index];
     const auto* own = replica_on(disk.copies(), self_);
@@ -193,9 +198,11 @@ class idle_replicas::planner {
     bool is_done = true;
     for (std::uint32_t index = 0; index < it.disks.size(); ++index) {
       auto task = task_for(it, index);
-      const bool is_unwritten =
+      const bool is_blank =
           task.stamp == 0 && it.disks[index]->format().empty() && task.undone_from.empty();
-      if ((!to && is_unwritten) || it.known.done.contains({task.disk, to, only_reads})) continue;
+      if (lacks_file(it, index) || (!to && is_blank) ||
+          it.known.done.contains({task.disk, to, only_reads}))
+        continue;
       is_done = false;
       if (out.size() == tasks_max) break;
       if (to) {
@@ -225,6 +232,7 @@ class idle_replicas::planner {
     const auto is_comparable = [this](const auto& c) { return is_in_sync(c) && is_up(c.node()); };
     if (std::ranges::count_if(it.replicas, is_comparable) < 2 && !wanted.may_be_alone()) return;
     for (std::uint32_t index = 0; index < it.disks.size(); ++index) {
+      if (lacks_file(it, index)) continue;
       auto task = task_for(it, index);
       const auto known = it.known.found.find({task.disk, {}});
       if (known != it.known.found.end() && known->second.verify == wanted.id()) continue;
@@ -277,7 +285,7 @@ bool idle_replicas::put(const std::string& key, std::shared_ptr<const pb::NamedD
 }
 
 bool idle_replicas::put(vm_id id, std::shared_ptr<const pb::Vm> vm) {
-  if (vm && !has_idle_disks(*vm)) vm = nullptr;
+  if (vm && !has_idle_disks(*vm, limits::level)) vm = nullptr;
   return replace("of VM " + to_string(id), {.vm = std::move(vm)});
 }
 
@@ -285,7 +293,7 @@ bool idle_replicas::put(const std::vector<std::shared_ptr<const pb::DeletedVm>>&
   const auto erased =
       std::erase_if(subjects_, [](const auto& s) { return !s.second.trash_key.empty(); });
   for (const auto& deleted : trash)
-    if (can_copy_disks(deleted->vm()))
+    if (can_copy_disks(deleted->vm(), limits::level))
       replace("of deleted VM " + std::to_string(deleted->vm().id()),
               {.vm = {deleted, &deleted->vm()}, .trash_key = deleted->key()});
   return erased != 0 || !trash.empty();

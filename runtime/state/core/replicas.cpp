@@ -227,6 +227,9 @@ void end_idle_resync(pb::Vm& vm, std::uint64_t target, std::int64_t now_ms) {
     }
   }
   if (std::ranges::all_of(vm.disks(0).copies(), is_in_sync)) vm.clear_resync_node();
+  // Only the node that starts the VM creates a disk from its image. Because the disks count as
+  // open, that start marks the other replicas as out of date.
+  if (std::ranges::any_of(vm.disks(), awaits_its_image)) vm.set_disks_open(true);
 }
 
 tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t generation) {
@@ -298,14 +301,14 @@ tl::expected<void, error> change_replicas(pb::Vm& vm, const pb::CopiesChange& ch
 }
 
 tl::expected<void, error> change_idle_replicas(pb::Vm& vm, const pb::CopiesChange& change,
-                                               std::int64_t now_ms) {
+                                               std::int64_t now_ms, std::uint32_t level) {
   if (auto current = check_generation(vm, change.generation());
       !current && !injected(replication_bug::detached_any_generation))
     return current;
   const auto* target = replica_on(vm, node_id{change.copy()});
   const bool verifies =
       change.what() == pb::CopiesChange::VERIFY && vm.verifying().uses_checksums();
-  if (!has_idle_disks(vm) || (target == nullptr && !verifies) ||
+  if (!has_idle_disks(vm, level) || (target == nullptr && !verifies) ||
       !is_in_sync_on(vm, node_id{change.node()}))
     return replica_error(errc::conflict, "the VM or its replicas have changed in the meantime");
   if (verifies) return record_verification(vm, change, now_ms);

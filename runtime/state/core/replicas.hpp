@@ -39,7 +39,8 @@ inline constexpr std::uint32_t replicas_max = 3;
 /// (runtime/disks/replication/idle_replicas.hpp). Errors: as for change_replicas().
 [[nodiscard]] tl::expected<void, error> change_idle_replicas(pb::Vm& vm,
                                                              const pb::CopiesChange& change,
-                                                             std::int64_t now_ms);
+                                                             std::int64_t now_ms,
+                                                             std::uint32_t level);
 
 /// Marks the replica on that node as out of date because its file is gone, which no stamp records.
 /// Returns false and leaves the VM unchanged if no other replica is in sync.

@@ -136,7 +136,8 @@ std::vector<std::uint64_t> locations_of(const pb::Vm& vm, const inventory& in) {
 }
 
 std::vector<std::uint64_t> healthy_idle_replicas(const pb::Vm& vm, const inventory& in) {
-  if (!has_idle_disks(vm) || (vm.phase() != pb::PHASE_STOPPED && vm.node() != 0)) return {};
+  if (!has_idle_disks(vm, in.level) || (vm.phase() != pb::PHASE_STOPPED && vm.node() != 0))
+    return {};
   auto out = locations_of(vm, in.level);
   std::erase_if(out, [&](std::uint64_t node) {
     return usability_of(in, vm, node_id{node}) != pb::Disk::USABLE ||

@@ -216,7 +216,8 @@ class replica_plan {
       const bool is_lost =
           (limits.is_long_down && limits.is_long_down(node)) || is_stuck(in, vm, c, limits);
       const bool is_pinned = c.node() == vm.spec().placement().node() && !is_evicted;
-      const bool is_abandoned = is_lost && now == pb::Disk::POOL_UNAVAILABLE && can_leave_node(vm);
+      const bool is_abandoned =
+          is_lost && now == pb::Disk::POOL_UNAVAILABLE && can_leave_node(vm, in.level);
       all_.push_back({.copy = &c,
                       .stays = !is_lost && (is_in_use(vm, c) || !is_evicted),
                       .is_needed = (is_in_use(vm, c) && !is_abandoned) || is_pinned ||
@@ -468,7 +469,7 @@ std::vector<std::uint64_t> preferred_locations(const inventory& in, const pb::Vm
 }
 
 bool replicas_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
-  return has_guard(vm, level) || (level >= replica_repair_level && has_idle_disks(vm));
+  return has_guard(vm, level) || (level >= replica_repair_level && has_idle_disks(vm, level));
 }
 
 bool has_stuck_target(const inventory& in, const pb::Vm& vm, const patience& limits) {

@@ -228,7 +228,7 @@ void fleet::put_vm(pb::Vm vm) {
   if (inventory_.level >= pools_level) update_pools_in_spec(vm);
   if (old && inventory_.level >= pci_layout_level) keep_pci_layout(*old, vm);
   // A source repeats its work after an interruption, so its earlier report must become invalid.
-  if (vm.resync_node() != 0 && !has_idle_disks(vm)) vm.clear_resync_node();
+  if (vm.resync_node() != 0 && !has_idle_disks(vm, inventory_.level)) vm.clear_resync_node();
   for (auto& disk : *vm.mutable_disks())
     if (has_finished_moving(vm, disk)) disk.clear_live_move();
   if (!moves_in_place(vm))  // which removes a replica although there is no surplus

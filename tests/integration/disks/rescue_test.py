@@ -239,6 +239,39 @@ class Rescue(Case):
     def test_a_damaged_snapshot_with_memory_does_not_cost_the_disk(self):
         self.check_rollback_to_damage(lambda: None)
 
+    def check_drain_before_first_start(self, replicas):
+        self.start(3)
+        self.ok("vm", "create", "new", "--image", "halts", "--memory", "32M", "--replicas", str(replicas), "--stopped")
+
+        def holders(name):
+            return {c["node"] for c in self.ok("disk", "show", name)["copies"]}
+
+        for node in holders("data"):
+            put(self.file_of("data", node), "kept")
+        self.ok("disk", "detach", "data")
+        self.ok("vm", "delete", "db", "--now")
+        self.ok("disk", "attach", "data", "new")
+        eventually("the surplus replica goes", lambda: len(holders("data")) == replicas)
+        for _ in range(replicas):  # until the first start uses a copy
+            drained = min(holders("data"))
+            self.assertTrue(self.ok("cluster", "plan", "--drain", str(drained))["ok"])
+            self.ok("node", "drain", str(drained))
+            self.assertNotIn(drained, holders("data") | holders("new"))
+            self.ok("node", "undrain", str(drained))
+        self.ok("vm", "start", "new", "--wait")
+        eventually(lambda: f"the replicas are in sync: {self.ok('disk', 'list')}",
+                   lambda: [c["state"] for c in self.ok("disk", "show", "new")["copies"]] == ["sync"] * replicas)
+        for node in holders("new"):
+            self.assertEqual(self.file_of("new", node).read_bytes()[:512], HALTS)
+            self.assertEqual(text_in(self.file_of("data", node)), "kept")
+
+    def test_a_drain_moves_the_data_of_a_vm_whose_system_disk_does_not_exist_yet(self):
+        self.check_drain_before_first_start(2)
+
+    @full
+    def test_a_drain_moves_the_only_replica_of_a_vm_whose_system_disk_does_not_exist_yet(self):
+        self.check_drain_before_first_start(1)
+
     @full
     def test_a_damaged_snapshot_does_not_cost_the_disk_that_a_drain_has_released(self):
         def drain():

@@ -150,8 +150,8 @@ def of_disk(rig, what, shown, disk, replicas, is_in_use=False):
 
 
 def must_start_to_replicate(shown):
-    """replication.md: "A disk that has yet to be created or rolled back is not copied, migrated or verified before
-    its VM starts."
+    """replication.md: if a disk has yet to be created or rolled back, it may be that "nothing is copied, migrated or
+    verified before the VM starts".
     """
     return shown["phase"] == "stopped" and not all(disk["format"] for disk in shown["disks"])
 

@@ -14,6 +14,7 @@
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_stops.hpp"
+#include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build.hpp"
@@ -135,7 +136,7 @@ std::string downtime_text(const pb::Vm& vm) {
 /// Returns true if the VM stopped before the target had its disk, and must start for the copy.
 bool is_stuck(const pb::Vm& vm) {
   return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED &&
-         !is_ready_to_migrate(vm) && !can_copy_disks(vm);
+         !is_ready_to_migrate(vm) && !can_copy_disks(vm, limits::level);
 }
 
 class migration_watch final : public procedure {

@@ -330,12 +330,10 @@ reason return_blocker(const inventory& in, const pb::Vm& vm, node_id home) {
 }
 
 bool is_released_by_drain(const pb::Vm& vm, std::uint32_t level) {
-  const auto is_unwritten = [](const pb::Disk& disk) {
-    return disk.format().empty() && !disk.has_rollback() && !disk.has_former() &&
-           std::ranges::all_of(disk.copies(), [](const auto& c) { return c.stamp() == 0; });
-  };
+  // The disks also count as open while they await their image, but then without an opener.
+  const bool was_opened = vm.disks_open() && vm.disks_opener() != 0;
   const bool has_never_run = vm.phase() == pb::PHASE_STOPPED && !vm.has_suspension() &&
-                             !vm.disks_open() && !is_newest_replica_unknown(vm) &&
+                             !was_opened && !is_newest_replica_unknown(vm) &&
                              std::ranges::all_of(vm.disks(), is_unwritten);
   return awaits_rollback(vm) ||
          (level >= workflows_level && has_never_run && must_start_to_replicate(vm, level));

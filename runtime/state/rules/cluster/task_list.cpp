@@ -418,7 +418,8 @@ class task_listing final : public chunked_listing {
     auto task = verify_task_of(vm);
     task.set_percent(percent_of(vm.verifying().percent(), 100));
     add_node_wait_reason(vm.node(), task);
-    if (!has_guest(vm) && !(vm.verifying().uses_checksums() && has_idle_disks(vm)))
+    if (!has_guest(vm) &&
+        !(vm.verifying().uses_checksums() && has_idle_disks(vm, all_.inventory.level)))
       *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
     offer(std::move(task));
   }

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
@@ -41,10 +42,6 @@ void set_replica_nodes(pb::Disk& disk, const std::vector<std::uint64_t>& nodes,
     replica.clear_sources();
     replica.set_placed(generation);
   }
-}
-
-bool awaits_its_image(const pb::Disk& disk) {
-  return !disk.base().empty() && disk.format().empty();
 }
 
 /// Gives the VM's disks and `disk` the same replica nodes and states. A node that lacks any of the

@@ -538,7 +538,8 @@ void end_run(const command_context& w, const pb::RunEnd& report, pb::Answer& ans
   // If the VM has migrated, its old node cannot take the snapshot. Count the run as lost, so that
   // it is retried on the new node.
   const auto vm = w.vms_and_nodes.vm(vm_id{run->vm_id()});
-  const bool reads_any_replica = vm && w.level() >= backup_coverage_level && has_idle_disks(*vm) &&
+  const bool reads_any_replica = vm && w.level() >= backup_coverage_level &&
+                                 has_idle_disks(*vm, w.level()) &&
                                  is_in_sync_on(*vm, node_id{run->node()});
   const bool vm_has_migrated = vm && vm->node() != run->node() && !reads_any_replica &&
                                w.vms_and_nodes.is_present(node_id{vm->node()}) &&

@@ -425,7 +425,7 @@ void pool_commands::outdate_lost_replica(const std::string& id, node_id node) {
   if (c == nullptr || !has_lost_file(*c)) return;
   const auto* detached = vms_and_nodes.detached_disk_of(id);
   const auto vm = detached != nullptr ? as_vm(*detached) : *vms_and_nodes.owner_of(id);
-  if (has_idle_disks(vm) && !(vm.has_suspension() && vm.node() == node.value()) &&
+  if (has_idle_disks(vm, level()) && !(vm.has_suspension() && vm.node() == node.value()) &&
       has_readable_replica(vms_and_nodes.inventory(), vm))
     invalidate_replicas(*this, node, [&](const pb::Disk& d) { return d.id() == id; });
 }

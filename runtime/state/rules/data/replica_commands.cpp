@@ -170,7 +170,8 @@ void replica_commands::change(const pb::CopiesChange& change, pb::Answer& answer
   if (level() >= transfers_level)
     for (auto& disk : *next.mutable_disks())
       is_map_discarded |= record_resync_details(disk, change, time_ms);
-  const auto done = (is_idle ? change_idle_replicas : change_replicas)(next, change, time_ms);
+  const auto done = is_idle ? change_idle_replicas(next, change, time_ms, level())
+                            : change_replicas(next, change, time_ms);
   if (!done) return refuse(answer, done.error().code, done.error().message);
   if (const auto* target = replica_on(*old, node_id{change.copy()});
       change.what() == pb::CopiesChange::IN_SYNC && target != nullptr && target->stamp() == 0)
@@ -257,7 +258,7 @@ void replica_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
     // A drive may have failed since the request was made.
     if (!has_readable_replica(vms_and_nodes.inventory(), next, dropped))
       return refuse(answer, errc::conflict, "no other replica is usable");
-    if (dropped.value() == next.node() && can_leave_node(next) &&
+    if (dropped.value() == next.node() && can_leave_node(next, level()) &&
         usability_of(vms_and_nodes.inventory(), next, dropped) == pb::Disk::POOL_UNAVAILABLE) {
       leave_files(next, false);
       next.set_generation(next.generation() + 1);

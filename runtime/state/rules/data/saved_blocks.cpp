@@ -93,7 +93,7 @@ void undo_disk(const command_context& w, const pb::DiskUndo& request, pb::Answer
   const pb::Disk from = vm ? vm->disks(index_of_disk(*vm, request.name())) : detached->disk();
   const auto* set = set_to_undo(w, from, request, answer);
   if (set == nullptr) return;
-  if (vm && !has_idle_disks(*vm))
+  if (vm && !has_idle_disks(*vm, w.level()))
     return refuse(
         answer, errc::invalid_state,
         "disk " + quote(request.name()) + " cannot be copied while a guest may write to it",

@@ -37,9 +37,11 @@ constexpr std::int64_t first_after_ms = 15'000;
 enum class purpose : std::uint8_t { report, repair, schedule };
 
 /// A new generation makes the nodes check their idle files again, which finds a lost one.
-void check_files_again(pb::NamedDisk& disk) { disk.set_generation(disk.generation() + 1); }
-void check_files_again(pb::Vm& vm) {
-  if (has_idle_disks(vm)) vm.set_copies_generation(vm.copies_generation() + 1);
+void check_files_again(pb::NamedDisk& disk, std::uint32_t /*level*/) {
+  disk.set_generation(disk.generation() + 1);
+}
+void check_files_again(pb::Vm& vm, std::uint32_t level) {
+  if (has_idle_disks(vm, level)) vm.set_copies_generation(vm.copies_generation() + 1);
 }
 
 const pb::Disk& first_disk_of(const pb::NamedDisk& disk) { return disk.disk(); }
@@ -55,7 +57,7 @@ pb::Verifying& begin_verifying(const command_context& w, Owner& owner, purpose w
   const bool only_reports = why == purpose::report && w.level() < early_repair_level;
   out.set_scheduled(why != purpose::repair && !only_reports);
   out.set_uses_checksums(w.level() >= stored_checksums_level);
-  if (out.uses_checksums()) check_files_again(owner);
+  if (out.uses_checksums()) check_files_again(owner, w.level());
   out.set_repairs_damage(out.uses_checksums() && !only_reports);
   out.set_may_be_alone(w.level() >= evidence_level && first_disk_of(owner).copies_size() == 1);
   if (const auto& who = w.tables.who;
@@ -66,8 +68,7 @@ pb::Verifying& begin_verifying(const command_context& w, Owner& owner, purpose w
 
 bool has_comparable_files(const pb::NamedDisk& disk) {
   const auto& stored = disk.disk();
-  return !disk.doubted() && !stored.has_rollback() &&
-         (stored.base().empty() || !stored.format().empty());
+  return !disk.doubted() && !stored.has_rollback() && !awaits_its_image(stored);
 }
 
 /// Nothing would ever end the verification of idle disks that cannot be read.

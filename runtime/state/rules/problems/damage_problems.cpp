@@ -61,7 +61,7 @@ void problem_search::check_undo(const pb::Disk& disk, const subject& about) {
   });
   in_.vms.for_each([&](const vm_ptr& vm) {
     if (std::ranges::count(vm->disks(), disk.undone_from(), &pb::Disk::id) == 0) return;
-    has_source = has_idle_disks(*vm);
+    has_source = has_idle_disks(*vm, nodes_.level);
     ways.push_back(
         advice_of({run_step({"vm", "stop", subject{about.tenant, vm->spec().name()}.text()})}));
   });

@@ -12,6 +12,7 @@
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {
@@ -424,6 +425,28 @@ TEST(replicas_in_doubt, any_may_be_the_newest_except_one_left_by_an_unfinished_m
     EXPECT_TRUE(is_in_sync_on(vm, node_id{1}));
     EXPECT_EQ(is_in_sync_on(vm, node_id{2}), wanted == 2);
   }
+}
+
+TEST(idle_disks, one_that_awaits_its_image_follows_those_with_data_unless_it_may_have_any) {
+  const auto stopped_vm = [](const std::string& system, const std::string& data) {
+    return testing::from_text<pb::Vm>(
+        "phase: PHASE_STOPPED desired: DESIRED_STOPPED "
+        "spec { disk_bytes: 1 } disks_open: true disks { base: 'b' " +
+        system + " } disks { name: 'data' " + data + " }");
+  };
+  const std::string blank = "copies { node: 1 }";
+  const std::string written = "format: 'raw' copies { node: 1 stamp: 3 }";
+  EXPECT_TRUE(has_idle_disks(stopped_vm(blank, written), workflows_level));
+  EXPECT_FALSE(has_idle_disks(stopped_vm(blank, written), workflows_level - 1));
+  EXPECT_FALSE(is_released_by_drain(stopped_vm(blank, written), workflows_level));
+  for (const auto& system :
+       {blank + " rollback {}", blank + " former {}", std::string{"copies { node: 1 stamp: 3 }"}})
+    EXPECT_FALSE(has_idle_disks(stopped_vm(system, written), workflows_level)) << system;
+  auto unwritten = stopped_vm(blank, blank);
+  EXPECT_FALSE(has_idle_disks(unwritten, workflows_level));
+  EXPECT_TRUE(is_released_by_drain(unwritten, workflows_level));
+  unwritten.set_disks_opener(7);
+  EXPECT_FALSE(is_released_by_drain(unwritten, workflows_level));
 }
 
 }  // namespace
