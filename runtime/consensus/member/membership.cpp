@@ -266,7 +266,13 @@ void membership::on_tick() {
   if (removed_ && !ctx_.core.is_leader() && ++removed_ticks_ > 5 * ctx_.opts.election_ticks)
     ctx_.env.end(static_cast<int>(exit_code::removed), "this node was removed from the cluster");
   if (++silent_ticks_ % ctx_.opts.election_ticks == 0) probe_voters();
-  if (own_removal_.frame && ctx_.ticks >= own_removal_.until_tick) finish_own_removal();
+  // With slow drives, this node may win the election that its handover has caused, and can change
+  // the membership only after its first commit. Each repeated request would cause another election.
+  if (const auto& core = ctx_.core; own_removal_.frame && ctx_.ticks >= own_removal_.until_tick) {
+    const bool is_settled = core.lead() && core.log().term_at(core.commit()) == core.current_term();
+    if (is_settled || ctx_.ticks >= own_removal_.until_tick + 20 * ctx_.opts.election_ticks)
+      finish_own_removal();
+  }
   if (transfer_.target && ctx_.env.now_ns() > transfer_.until_ns)
     ctx_.env.refuse(std::exchange(transfer_, {}).from,
                     make_error(errc::timeout, "the leadership transfer timed out",
