@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import pty
+import re
 import shutil
 import subprocess
 import sys
@@ -161,7 +162,8 @@ class Procedures(Case):
         self.assertIn(cluster, (a.data / "former-1/node.json").read_text())
         self.wait_until_ready(a.start(), 1)
         b.join_as_itself(a)
-        eventually("the VM waits for the third node", lambda: "waits for node 3," in a.ok("vm", "show", "db")["reason"])
+        eventually("the VM waits for the third node",
+                   lambda: re.search(r"waits for node \S*3,", a.ok("vm", "show", "db")["reason"]))
         a.follow("vm start NAME --accept-loss", NAME="db")
         self.counts["db"] = max(self.count_on(number, "db") for number in (1, 2))
         self.assert_continues(a, "db")
@@ -191,7 +193,8 @@ class Procedures(Case):
         a.follow("sudo blixard init")
         self.wait_until_ready(a.start(), 1)
         b.join_as_itself(a)
-        eventually("the VM waits", lambda: "up to a minute for node 3" in a.ok("vm", "show", "db")["reason"])
+        eventually("the VM waits",
+                   lambda: re.search(r"up to a minute for node \S*3", a.ok("vm", "show", "db")["reason"]))
         eventually("the newer VM is found", lambda: "VM new" in a.follow("sudo blixard disk recover"))
         self.assertNotIn(self.disks["new"], json.dumps(a.ok("disk", "list")["disks"]), "scripts delete leftovers")
         a.follow("sudo blixard disk recover --all", more=["--yes"])
