@@ -11,6 +11,7 @@
 #include "messages/domain/pools.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/domain/saved_state.hpp"
+#include "messages/domain/trash.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/text/names.hpp"
@@ -364,11 +365,17 @@ std::map<std::string, std::uint64_t> file_adoption::bytes_by_pool() const {
   return out;
 }
 
-/// Returns false if the download would stop at the reserve of a pool.
+/// Returns false if the download would stop at the reserve of a pool. The node's last measurement
+/// may include the files of disks that have been deleted since.
 bool file_adoption::has_free_space(const pb::Node& node) const {
   return std::ranges::all_of(bytes_by_pool(), [&](const auto& needed) {
     const auto* pool = pool_on(node, needed.first);
-    return pool == nullptr || !pool->has_usable_bytes() || needed.second <= pool->usable_bytes();
+    if (pool == nullptr || !pool->has_usable_bytes()) return true;
+    auto staying = nodes().find(node_id{node.id()})->allocated.in_pool(needed.first) +
+                   trash_bytes_in(node, needed.first);
+    for (const auto& files : node.kept()) staying += files.bytes();
+    const auto deleted = pool->used_bytes() - std::min(pool->used_bytes(), staying);
+    return needed.second <= pool->usable_bytes() + deleted;
   });
 }
 
