@@ -36,7 +36,8 @@ void problem_search::check_held_deletions() {
   name_list names;
   for (const auto& name : held.names) names.add(name);
   in_.policies.items().for_each([&](const policy_table::item& i) {
-    if (held_days(clock) != 0 && i.message->has_keep())
+    // A standby's copies expire by the dates of their backups.
+    if (held_days(clock) != 0 && i.message->has_keep() && i.message->action() != pb::Policy::FOLLOW)
       names.add("the old copies of policy " + i.message->name());
   });
   if (names.empty()) return;
