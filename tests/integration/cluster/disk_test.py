@@ -69,7 +69,7 @@ class Disk(Case):
             node.ctl("cluster", "snapshot", timeout=2)
         os.truncate(ballast, 0)
         eventually("writes succeed", lambda: node.ctl("kv", "put", "after", "1")[0] == 0)
-        self.assertRegex(node.ok("cluster", "snapshot")["message"], "snapshot of the state")
+        self.assertRegex(node.ok("cluster", "snapshot")["text"], "snapshot of the state")
 
     def test_the_log_works_on_a_file_system_that_refuses_direct_io(self):
         path = mount(self, "256m", kind="ramfs")
