@@ -109,6 +109,7 @@ void shift_tokens(machine::tables& t, const timer_shift& shift) {
 }
 
 void shift_disk(pb::Disk& disk, const timer_shift& shift) {
+  disk.clear_is_read();  // it holds for some minutes after a verification, whose time does not move
   disk.set_damage_reported_ms(shift(disk.damage_reported_ms()));
   for (auto& copy : *disk.mutable_copies()) {
     copy.set_since_ms(shift(copy.since_ms()));
@@ -116,15 +117,16 @@ void shift_disk(pb::Disk& disk, const timer_shift& shift) {
   }
 }
 
+/// A result keeps its time unless that is in the future, because it does no harm to verify early.
 template <class VmOrDisk>
-void shift_verification(VmOrDisk& of, const timer_shift& shift) {
+void shift_verification(VmOrDisk& of, const timer_shift& shift, std::int64_t now_ms) {
   if (of.has_verifying()) of.mutable_verifying()->set_since_ms(shift(of.verifying().since_ms()));
   if (!of.has_verified()) return;
-  of.mutable_verified()->set_time_ms(shift(of.verified().time_ms()));
-  of.mutable_verified()->set_repaired_ms(shift(of.verified().repaired_ms()));
+  of.mutable_verified()->set_time_ms(std::min(of.verified().time_ms(), now_ms));
+  of.mutable_verified()->set_repaired_ms(std::min(of.verified().repaired_ms(), now_ms));
 }
 
-void shift_timers(machine::tables& t, const timer_shift& shift) {
+void shift_timers(machine::tables& t, const timer_shift& shift, std::int64_t now_ms) {
   auto& all = t.vms_and_nodes;
   vm_tree{all.vms()}.for_each([&](const vm_item& i) {
     pb::Vm vm = *i.vm;
@@ -137,13 +139,13 @@ void shift_timers(machine::tables& t, const timer_shift& shift) {
       outage.set_until_ms(shift(outage.until_ms()));
       outage.set_series_ms(shift(outage.series_ms()));
     }
-    shift_verification(vm, shift);
+    shift_verification(vm, shift, now_ms);
     for (auto& disk : *vm.mutable_disks()) shift_disk(disk, shift);
     all.put_vm(std::move(vm));
   });
   all.detached_disks().frozen().items.for_each([&](const disk_table::item& i) {
     pb::NamedDisk disk = *i.message;
-    shift_verification(disk, shift);
+    shift_verification(disk, shift, now_ms);
     shift_disk(*disk.mutable_disk(), shift);
     all.put_disk(std::move(disk));
   });
@@ -203,7 +205,7 @@ void begin_epoch(machine::tables& t, pb::Clock& clock, std::int64_t now_ms) {
     return may_have_expired;
   });
   if (ms < 0) shift_tokens(t, timer_shift{ms});
-  if (ms < -clock_report::tolerance_ms) shift_timers(t, timer_shift{ms});
+  if (ms < -clock_report::tolerance_ms) shift_timers(t, timer_shift{ms}, now_ms);
 }
 
 /// Returns the downtime whose length the step corrects, or null. One clock that jumps ahead is
@@ -229,7 +231,7 @@ void step_clock(const command_context& w, pb::Clock& clock, const pb::ClockSet& 
   clock.set_offset_ms(request.offset_ms());
   w.tables.time_ms = w.time_ms + ms;
   if (std::abs(ms) <= clock_report::tolerance_ms) return;
-  shift_timers(w.tables, shift);
+  shift_timers(w.tables, shift, w.time_ms + ms);
   emit_event(w, {"cluster"},
              make_reason(reason::CLOCK_STEPPED,
                          {static_cast<std::uint64_t>(std::abs(ms) / 1000), ms < 0 ? 1U : 0U,
