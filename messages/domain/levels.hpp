@@ -275,7 +275,7 @@ inline constexpr std::uint32_t failback_pools_level = 6;
 inline constexpr std::uint32_t one_clock_level = 6;
 /// A node records since when it is drained.
 inline constexpr std::uint32_t drain_times_level = 6;
-/// No two members have the same name, and a node records its former names.
+/// A node cannot take the name of another member, and records its former names.
 inline constexpr std::uint32_t node_names_level = 6;
 /// A report of damage is ignored if a repair has been recorded since its blocks were read.
 inline constexpr std::uint32_t late_damage_level = 6;
