@@ -24,14 +24,14 @@ thread_watch::thread_watch(const char* name) : name_(name) {
   auto& threads = threads_of_process();
   const std::scoped_lock lock{threads.mutex};
   threads.all.push_back(this);
-  current_ = this;
+  current = this;
 }
 
 thread_watch::~thread_watch() {
   auto& threads = threads_of_process();
   const std::scoped_lock lock{threads.mutex};
   std::erase(threads.all, this);
-  current_ = nullptr;
+  current = nullptr;
 }
 
 stuck_worker thread_watch::longest_stuck(std::uint64_t now_ms) {

@@ -43,10 +43,10 @@ class thread_watch {
   enum class activity : std::uint8_t { waiting, advanced, unchanged };
 
   static void set(activity now) noexcept {
-    if (current_ != nullptr) current_->activity_.store(now, std::memory_order_relaxed);
+    if (current != nullptr) current->activity_.store(now, std::memory_order_relaxed);
   }
 
-  static constinit inline thread_local thread_watch* current_ = nullptr;
+  static constinit inline thread_local thread_watch* current = nullptr;
   const char* const name_;
   // The thread writes `waiting` and `advanced`; longest_stuck() turns the latter into `unchanged`.
   std::atomic<activity> activity_{activity::advanced};
