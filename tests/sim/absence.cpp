@@ -77,6 +77,16 @@ struct world::absence {
     return true;
   }
 
+  /// A forecast says that the VMs run on, not how long the election freezes them. An election and
+  /// its first commit take three syncs, and a slow drive can lose the first attempt.
+  [[nodiscard]] std::uint64_t time_for_slow_syncs() const {
+    std::uint64_t slowest = 0;
+    for (const auto& [id, m] : w.members_)
+      if (m.process && m.where.sync_ns < drive_status::stalled_ms * ms)
+        slowest = std::max(slowest, m.where.sync_ns);
+    return slowest > drive_status::slow_ms * ms ? 6 * slowest : 0;
+  }
+
   /// Returns true if the leader has only been elected by chance, because it misses a node.
   [[nodiscard]] bool has_partial_leader() const {
     return w.leader() != nullptr && std::ranges::any_of(w.members_, [this](const auto& one) {
@@ -96,7 +106,7 @@ struct world::absence {
     auto& gone = w.members_.at(off);
     if (gone.process) w.stop(gone, true);
     ++gone.incarnation;  // cancels its restart
-    run_for(20 * second);
+    run_for(20 * second + time_for_slow_syncs());
     bool is_any_frozen = false;
     run_for(15 * second, [&] {
       for (const auto& [vm, home] : vms) {
