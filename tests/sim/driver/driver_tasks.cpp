@@ -152,7 +152,7 @@ void driver::deliver_task_answers(const entry& e) {
   auto& work = *tasks_;
   const auto& answer = *state_->result().answer;
   std::erase_if(work.last_sent, [&](const auto& each) {
-    const bool is_answer = each.second.second == e.data.text();
+    const bool is_answer = e.data.text().starts_with(each.second.second);  // before the stamp
     if (is_answer) work.tasks.on_answer(each.second.first, answer, now_ns());
     return is_answer;
   });
