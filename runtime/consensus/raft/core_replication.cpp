@@ -213,11 +213,11 @@ void core::on_accepted(progress& p, const message& m) {
   if (!updates && !(p.state == progress_state::probe && match == p.match)) return;
   switch (p.state) {
     case progress_state::probe:
-      extend_lease(p, {match, p.probe_at}, m.promise_us);
+      extend_lease(p, {match, p.probe_at}, m.copy ? 0 : m.promise_us);
       p.become_replicate();
       break;
     case progress_state::replicate:
-      extend_lease(p, p.window.free_to(match, moment()), m.promise_us);
+      extend_lease(p, p.window.free_to(match, moment()), m.copy ? 0 : m.promise_us);
       break;
     case progress_state::snapshot:
       if (p.match >= log_.base()) p.become_replicate();
@@ -239,7 +239,8 @@ void core::on_heartbeat_response(const message& m) {
     p.ping = true;
     replicate_wanted_ = true;
   }
-  if (m.context != 0 && m.context <= round_) on_round_acknowledged(p, m);
+  // A restored node may have forgotten a later term.
+  if (m.context != 0 && m.context <= round_ && !m.copy) on_round_acknowledged(p, m);
 }
 
 // ---------------------------------------------------------------- commit

@@ -67,6 +67,19 @@ TEST(restored_nodes, one_of_three_is_repaired_by_the_others) {
   EXPECT_EQ(s.c.texts(3), (texts{"a", "b"}));
 }
 
+// It may have voted for another leader since its backup.
+TEST(restored_nodes, confirm_no_read_until_they_are_repaired) {
+  scenario s;
+  s.c.isolate(2);
+  s.restore({3});
+  s.start({3});
+  ASSERT_TRUE(s.c.at(1).read_index(7));
+  s.c.settle();
+  EXPECT_TRUE(s.c.nodes.at(1).reads.empty());
+  s.c.tick_all(5);
+  EXPECT_EQ(s.c.nodes.at(1).reads.size(), 1U);
+}
+
 // Nodes 1 and 3 commit "b", and node 2 never receives it. If node 3 voted based on its older log,
 // node 2 would become leader.
 TEST(restored_nodes, do_not_vote_for_a_node_that_lacks_an_entry_they_helped_commit) {
