@@ -32,8 +32,15 @@ void world::restore_disk_copy(member& m, const storage::sim_disk& copy) {
   });
 }
 
+// A restore takes longer than a deposed leader needs to step down. That leader could otherwise
+// repair the node in a term that it has forgotten (runtime/consensus/raft/README.md).
 void world::restore_older_copy(member& m) {
-  if (m.older && may_lose_disk(m)) restore_disk_copy(m, *m.older);
+  const bool has_deposed_leader = std::ranges::any_of(members_, [&](const auto& each) {
+    const auto& other = each.second.process;
+    return other && other->core().is_leader() && m.process &&
+           other->core().current_term() < m.process->core().current_term();
+  });
+  if (m.older && may_lose_disk(m) && !has_deposed_leader) restore_disk_copy(m, *m.older);
 }
 
 // Restores all members from copies. Requires that all of them are up and agree on the
