@@ -271,7 +271,8 @@ std::optional<error> validate_grant_against_tokens(const machine::tables& t,
                                                    std::int64_t now_ms) {
   const auto has_role = [&](std::string_view name) {
     pb::Who who;
-    who.set_name(name == name_of({}) ? "" : std::string{name});
+    // From level 6, a caller without a name has no role at all, rather than those of "*".
+    who.set_name(name == name_of({}) && t.level() < callers_level ? "" : std::string{name});
     const auto has = t.permissions_of(who);
     return has.in(grant.tenant()) >= grant.role() &&
            (!grant.audits() || t.level() < audit_level || has.audits());
