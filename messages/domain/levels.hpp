@@ -282,5 +282,9 @@ inline constexpr std::uint32_t late_damage_level = 6;
 /// A restore avoids pools without enough free space, and a strict member of an anti-affinity group
 /// can join soft ones that were restored before it.
 inline constexpr std::uint32_t restore_placement_level = 6;
+/// A VM gets the best CPU model that its hosts can run without TSX.
+inline constexpr std::uint32_t no_tsx_level = 6;
+/// A disk is not attached to a VM that has another one with its serial number.
+inline constexpr std::uint32_t unique_serials_level = 6;
 
 }  // namespace blixard
