@@ -59,9 +59,9 @@ std::string random_id() {
 checked add_file(digest& hash, int fd, file_extent part, const progress_fn& progress) {
   // A larger buffer would be mapped again for each part of a fetch.
   std::string buffer(fetch_chunk_bytes, '\0');
-  for (auto at = next_data(fd, part.begin); at < part.end; at = next_data(fd, at)) {
-    if (!hash.add_zeroes_until(at, progress)) return tl::unexpected(cancelled());
-    for (const auto end = std::max(at + 1, next_hole(fd, at, part.end)); at < end;) {
+  for (data_extents all{fd, part}; const auto data = all.next();) {
+    if (!hash.add_zeroes_until(data->begin, progress)) return tl::unexpected(cancelled());
+    for (auto [at, end] = *data; at < end;) {
       const auto chunk = std::span{buffer}.first(std::min(fetch_chunk_bytes, end - at));
       if (auto ok = read_at(fd, at, std::as_writable_bytes(chunk), "cannot read an image"); !ok)
         return ok;

@@ -214,7 +214,8 @@ slice image_store::read(const pb::FileRead& wanted, ref<buffer> memory) const {
     return to_slice(extent_map_of(fd.get(), wanted.offset(), chunk.total, settings_.self));
   const std::uint64_t data_max = memory->capacity() - chunk_head_max;
   const auto end = wanted.offset() + std::min<std::uint64_t>(wanted.bytes(), data_max);
-  chunk.offset = std::min(next_data(fd.get(), wanted.offset()), std::max(end, chunk.total));
+  chunk.offset = std::min(skip_holes(fd.get(), wanted.offset(), end - wanted.offset()),
+                          std::max(end, chunk.total));
   if (const auto data_end = std::min(end, chunk.total); chunk.offset < data_end) {
     // The receiver takes whatever is missing for zeroes, so a short read is an error.
     const std::span to{memory->data() + chunk_head_max, data_end - chunk.offset};

@@ -50,7 +50,7 @@ bool is_piece_intact(int disk, std::uint64_t bytes, std::uint32_t piece, const p
   ::posix_fadvise(disk, static_cast<off_t>(begin), piece_bytes, POSIX_FADV_DONTNEED);
   std::vector<std::byte> range(range_bytes);
   for (std::uint64_t i = 0, at = begin; i < piece_ranges && at < bytes; ++i, at += range_bytes) {
-    if (sums[i] == 0 && next_data(disk, at) >= at + range_bytes) continue;
+    if (sums[i] == 0 && next_possible_data(disk, at) >= at + range_bytes) continue;
     const auto used = std::min(range_bytes, bytes - at);
     if (!read_at(disk, at, std::span{range}.first(used)) || sum_of_range(range, used) != sums[i])
       return false;

@@ -51,10 +51,10 @@ tl::expected<void, error> checksums_of(int fd, std::uint64_t offset, std::uint64
   CHECK_EQ(out.size(), ranges_in(length));
   static const checksum hole_checksum = checksum_of(zero_range);
   if (offset == 0) (void)::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
-  std::uint64_t data = next_data(fd, offset);
+  std::uint64_t data = next_possible_data(fd, offset);
   for (auto& sum : out) {
     const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(length, range_bytes));
-    if (data < offset) data = next_data(fd, offset);
+    if (data < offset) data = next_possible_data(fd, offset);
     if (data >= offset + size) {
       sum = size == range_bytes ? hole_checksum : checksum_of(std::span{zero_range}.first(size));
     } else {
@@ -75,7 +75,7 @@ std::vector<replication::block_sum> block_sums_of(int fd, file_extent part,
     const auto size = std::min<std::uint64_t>(part.end - at, range_bytes);
     checksum sum{};
     if (out.size() < other.size() && other[out.size()] == block_sum_of_hole() &&
-        next_data(fd, at) < at + size)
+        reports_holes_cheaply(fd) && next_data(fd, at) < at + size)
       out.push_back(replication::any_content);
     else if (checksums_of(fd, at, size, {&sum, 1}, scratch))
       out.push_back(shortened(sum));

@@ -30,7 +30,7 @@ using checksum = std::array<std::byte, checksum_bytes>;
 [[nodiscard]] replication::block_sum block_sum_of_hole();
 
 /// Computes one checksum for each range in the `length` bytes at `offset`. `offset` must be at the
-/// start of a range; the last range may be shorter. Holes count as zeroes and are not read.
+/// start of a range; the last range may be shorter. Known holes are not read.
 /// `scratch` must hold range_bytes. Fails if a read fails.
 ///
 /// A pass from the file's start drops its page cache, so that the drive is read.

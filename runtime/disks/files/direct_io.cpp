@@ -10,20 +10,20 @@
 #include <utility>
 
 #include "messages/check.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 
 namespace blixard::disks {
 namespace {
 
-/// Before version 2.3, ZFS accepts O_DIRECT and ignores it. Since then, it is slow unless requests
-/// are whole records.
-constexpr long zfs_magic = 0x2FC12FC1;
 /// A guest may change a page while it is written, and btrfs then stores a wrong checksum.
 constexpr long btrfs_magic = 0x9123683E;
 
 /// Returns the alignment that direct I/O needs, or 0 if it should not be used.
 std::uint32_t direct_alignment_of(int fd) {
-  if (struct statfs system{}; ::fstatfs(fd, &system) != 0 || system.f_type == zfs_magic) return 0;
+  // Before version 2.3, ZFS accepts O_DIRECT and ignores it. Since then, it is slow unless requests
+  // are whole records.
+  if (is_on_zfs(fd)) return 0;
   struct statx info {};
   // Kernels before 6.1 and some file systems do not tell. A page suits all disks.
   if (::statx(fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &info) != 0 ||

@@ -93,12 +93,11 @@ std::uint64_t range_count_of(std::uint64_t bytes) noexcept {
 }
 
 void add_data_ranges(int fd, std::uint64_t bytes, replication::range_set& to) {
-  for (auto at = next_data(fd, 0); at < bytes;) {
-    const auto first = at / view_range_bytes;
-    const auto end = range_count_of(std::max(at + 1, next_hole(fd, at, bytes)));
-    const auto count = std::min<std::uint64_t>(end - first, UINT32_MAX);
-    to.insert({first, static_cast<std::uint32_t>(count)});
-    at = next_data(fd, (first + count) * view_range_bytes);
+  for (data_extents all{fd, {0, bytes}}; const auto data = all.next();) {
+    const auto end = range_count_of(data->end);
+    for (auto at = data->begin / view_range_bytes; at < end; at += UINT32_MAX)
+      to.insert({at, static_cast<std::uint32_t>(std::min<std::uint64_t>(end - at, UINT32_MAX))});
+    all.skip_to(end * view_range_bytes);
   }
 }
 
@@ -284,7 +283,7 @@ bool disk_view::salvage(std::uint64_t offset, std::span<std::byte> into) {
   for (std::size_t at = 0; at < into.size(); at += page_bytes) {
     const auto page = into.subspan(at, std::min(page_bytes, into.size() - at));
     if (read_bytes(offset + at, page))
-      works = works || next_data(file_.get(), offset + at) == offset + at;
+      works = works || !is_all_zeroes(page) || next_data(file_.get(), offset + at) == offset + at;
     else
       std::ranges::fill(page, std::byte{});
   }

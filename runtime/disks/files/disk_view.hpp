@@ -102,7 +102,7 @@ void mark_idle_replica(const std::string& directory, const mark_request& wanted,
 
 /// Returns the number of ranges of a disk.
 [[nodiscard]] std::uint64_t range_count_of(std::uint64_t bytes) noexcept;
-/// Adds the ranges in which the first `bytes` of the file are not a hole.
+/// Adds the ranges in which the first `bytes` of the file may have data.
 void add_data_ranges(int fd, std::uint64_t bytes, replication::range_set& to);
 
 /// For one thread. Errors: cancelled once `should_continue` returns false; connection_lost if QEMU

@@ -38,7 +38,7 @@ tl::expected<void, error> for_each_difference(int fd, std::uint64_t offset,
                                               const difference_fn& change) {
   enum class block : std::uint8_t { equal, zeroes, data };
   static constexpr std::array<std::byte, 64 * limits::KiB> zeroes{};
-  const bool is_hole = next_data(fd, offset) >= offset + wanted.size();
+  const bool is_hole = next_possible_data(fd, offset) >= offset + wanted.size();
   // Larger blocks keep a new file from having many small holes.
   const std::size_t block_bytes = is_hole ? zeroes.size() : 4 * limits::KiB;
   std::vector<std::byte> present(is_hole ? 0 : wanted.size());

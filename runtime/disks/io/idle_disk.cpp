@@ -31,11 +31,7 @@ using replication::range_runs;
 
 std::uint64_t data_bytes_in(int fd, file_extent part) {
   std::uint64_t out = 0;
-  for (auto at = next_data(fd, part.begin); at < part.end;) {
-    const auto end = std::max(at + 1, next_hole(fd, at, part.end));
-    out += end - at;
-    at = next_data(fd, end);
-  }
+  for (data_extents all{fd, part}; const auto data = all.next();) out += data->end - data->begin;
   return out;
 }
 

@@ -131,7 +131,7 @@ tl::expected<void, error> local_jobs::read(const local_job& job, local_result& t
                           : block_sums_of(file.data.fd.get(), {p.offset, p.offset + p.length},
                                           scratch_.bytes(), other);
     to.sums.insert(to.sums.end(), sums.begin(), sums.end());
-    to.next_data = next_data(file.data.fd.get(), p.offset + p.length);
+    to.next_data = skip_holes(file.data.fd.get(), p.offset + p.length, p.length);
     for (auto one :
          anomalies_in(file.directory, *job.changes[p.disk], p.offset / range_bytes, sums)) {
       one.range += layout_.starts()[p.disk];
@@ -146,7 +146,7 @@ tl::expected<void, error> local_jobs::read(const local_job& job, local_result& t
 std::vector<block_sum> local_jobs::read_extent(const place& from, local_result& to) {
   const auto& file = files_[from.disk];
   const auto end = from.offset + from.length;
-  if (next_data(file.data.fd.get(), from.offset) >= end) {
+  if (next_possible_data(file.data.fd.get(), from.offset) >= end) {
     to.chunks.push_back({from, {}});
     return block_sums_of(file.data.fd.get(), {from.offset, end}, scratch_.bytes());
   }

@@ -156,6 +156,7 @@ void relay_shell::find_extent(std::uint32_t number) {
   io_.run(number, [&o, &file = files_[o.part.disk].data] {
     auto& part = o.part;
     const auto end = part.offset + part.length;
+    if (!reports_holes_cheaply(file.fd.get())) return 0;  // all of it counts as data
     const auto data = std::min(next_data(file.fd.get(), part.offset), end);
     o.is_hole = data - part.offset >= file.alignment;
     const auto until = o.is_hole ? data : next_hole(file.fd.get(), part.offset, end);
@@ -184,7 +185,9 @@ void relay_shell::find_data(std::uint32_t number, std::uint64_t from) {
   o.part.offset = from;
   io_.run(number, [&o, &file = files_[o.part.disk].data] {
     const auto end = o.request.offset + o.request.length;
-    const auto data = std::min(next_data(file.fd.get(), o.part.offset), end);
+    // On ZFS, trimming a hole is cheaper than finding it, unless it may be very long.
+    const auto step = end - o.part.offset >= limits::GiB ? zeroes_part_bytes : 0;
+    const auto data = std::min(skip_holes(file.fd.get(), o.part.offset, step), end);
     o.part.offset = data / file.alignment * file.alignment;
     o.part.length = std::min(end - o.part.offset, zeroes_part_bytes);
     return 0;

@@ -406,7 +406,7 @@ tl::expected<void, error> replica_server::read_or_hash(const worker_job& job, re
       !ok)
     return ok;
   to.body = slice::copy_of(std::as_bytes(std::span{sums}));
-  to.reply.offset = next_data(file->fd(), m.offset + m.length);
+  to.reply.offset = skip_holes(file->fd(), m.offset + m.length, m.length);
   return {};
 }
 

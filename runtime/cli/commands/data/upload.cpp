@@ -179,7 +179,7 @@ task::step upload::send_from_file() {
           make_error(errc::invalid_argument,
                      size ? path_ + ": truncated during the upload" : size.error().message));
     const auto end = offset_ + *sent_bytes_ + data.size();
-    const auto next = std::min(next_data(file_.get(), end), offset_ + size_);
+    const auto next = std::min(skip_holes(file_.get(), end, data.size()), offset_ + size_);
     out.send.push_back(chunk_request(std::move(data), next - end));
   }
   out.progress = progress_text("uploading", subject_, confirmed_bytes_, size_);
