@@ -12,6 +12,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/disk_entries.hpp"
 #include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/rollback.hpp"
 #include "runtime/disks/files/stamp.hpp"
@@ -114,9 +115,9 @@ tl::expected<replica_file, error> replica_file::open(const std::string& data_dir
   replica_file f;
   f.directory_ = directory_of(data_dir, uuid);
   f.bytes_ = bytes;
-  for (const auto& directory : {data_dir + "/disks", f.directory_})
-    if (auto made = make_directory(directory); !made) return tl::unexpected(made.error());
-  auto lock = lock_replica(f.directory_);
+  auto lock = make_directory(data_dir + "/disks")
+                  .and_then([&] { return make_disk_directory(f.directory_); })
+                  .and_then([&] { return lock_replica(f.directory_); });
   if (!lock) return tl::unexpected(lock.error());
   f.lock_ = std::move(*lock);
   forget_rollback(f.directory_);

@@ -7,6 +7,7 @@
 
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/disks/files/disk_entries.hpp"
 #include "runtime/disks/files/disk_view.hpp"
 #include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/replica_file.hpp"
@@ -59,7 +60,7 @@ tl::expected<void, error> roll_back(const rollback& what,
 }
 
 tl::expected<void, error> record_rollback(const std::string& directory, std::uint64_t index) {
-  return make_directory(directory).and_then(
+  return make_disk_directory(directory).and_then(
       [&] { return write_file(directory + rollback_name, std::to_string(index), true); });
 }
 

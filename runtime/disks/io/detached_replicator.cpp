@@ -12,6 +12,7 @@
 
 #include "messages/uuid.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/disk_entries.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/files/stamp.hpp"
@@ -168,7 +169,7 @@ tl::expected<void, error> detached_replicator::undo(const task& t, const lane& w
                            .file = from + "/data",
                            .mend = monitor_->mender_for(t.undone_from)};
   auto done = place_disk(settings_.data_dir, t.disk, t.pool)
-                  .and_then([&] { return make_directory(to); })
+                  .and_then([&] { return make_disk_directory(to); })
                   .and_then([&] { return disk_view::open(source, [&w] { return !w.cancelled; }); })
                   .and_then([&](disk_view view) {
                     return view.copy_to(path, [](auto, auto) { thread_watch::progress(); });

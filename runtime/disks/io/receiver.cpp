@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/disk_entries.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/io/message_stream.hpp"
 
@@ -111,7 +112,7 @@ tl::expected<unique_fd, error> receiver::release(const std::string& uuid) {
           "the last write to disk " + uuid + " has not finished: is the host's disk healthy?"));
   // mutex_ is still held, so no remote writer can claim the disk before the lock is taken.
   const auto directory = directory_of(settings_.data_dir, uuid);
-  if (auto made = make_directory(directory); !made) return tl::unexpected(made.error());
+  if (auto made = make_disk_directory(directory); !made) return tl::unexpected(made.error());
   return lock_replica(directory);
 }
 

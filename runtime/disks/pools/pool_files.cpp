@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <mntent.h>
-#include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -22,9 +21,7 @@
 #include "messages/unique_fd.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/os/directories.hpp"
-#include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/system.hpp"
-#include "runtime/base/os/thread_watch.hpp"
 #include "runtime/disks/files/saved_blocks.hpp"
 
 namespace blixard::disks {
@@ -66,13 +63,10 @@ constexpr auto file_system_types = std::to_array<file_system_type>({
 
 /// Serialises the changes to the links in DATA/disks.
 struct link_lock : directory_lock {
-  explicit link_lock(const std::string& data_dir) : directory_lock(data_dir + "/disks") {}
+  explicit link_lock(const std::string& data_dir) : directory_lock(data_dir + "/disks") {
+    settle_disk_entries(data_dir);
+  }
 };
-
-bool has_entry(const std::string& path) {
-  struct stat unused {};
-  return ::lstat(path.c_str(), &unused) == 0;
-}
 
 bool is_reachable(const std::string& path) { return ::access(path.c_str(), F_OK) == 0; }
 
@@ -86,17 +80,14 @@ pool_result make_link(const std::string& target, const std::string& path) {
   return tl::unexpected(system_error("cannot create the link " + path));
 }
 
-pool_result rename_entry(const std::string& from, const std::string& to, unsigned flags = 0) {
-  if (::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), flags) == 0) return {};
-  return tl::unexpected(system_error("cannot rename " + from + " to " + to));
+/// ZFS 2.1 has no RENAME_NOREPLACE. Even without the check, only an empty directory is replaced.
+pool_result rename_to_unused(const std::string& directory, const std::string& to) {
+  if (!has_entry(to)) return rename_entry(directory, to);
+  return tl::unexpected(system_error("cannot rename " + directory + " to " + to, EEXIST));
 }
 
 std::string disk_link_target(const std::string& pool, const std::string& disk) {
   return std::string{pool_link_prefix} + pool + "/disks/" + disk;
-}
-
-std::string new_trash_path(const std::string& root) {
-  return root + "/trash/" + std::to_string(random_bits());
 }
 
 pool_result move_to_trash(const std::string& root, const std::string& disk) {
@@ -187,16 +178,6 @@ pool_result move_saved_blocks(const std::string& data_dir, const std::string& di
 }
 
 }  // namespace
-
-directory_lock::directory_lock(const std::string& path)
-    : fd_(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {
-  const thread_watch::idle waiting;
-  while (::flock(fd_.get(), LOCK_EX) != 0 && errno == EINTR) {
-  }
-}
-
-// A forked child may share the descriptor.
-directory_lock::~directory_lock() { (void)::flock(fd_.get(), LOCK_UN); }
 
 std::string pool_root(const std::string& data_dir, const std::string& pool) {
   return pool.empty() ? data_dir : data_dir + "/pools/" + pool;
@@ -299,8 +280,7 @@ pool_result switch_disk(const std::string& data_dir, const std::string& disk,
   const auto staged = root + "/moving/" + disk;
   for (const auto& directory : {link, staged})
     if (auto marked = write_file(directory + switching_marker, {}, true); !marked) return marked;
-  // What takes the place of DATA/disks/UUID. The exchange puts the old entry into the trash.
-  const auto entry = new_trash_path(data_dir);
+  // What takes the place of DATA/disks/UUID.
   const auto waiting = data_dir + "/moving/" + (pool.empty() ? disk : "link");
   pool_result done;
   if (!pool.empty())
@@ -308,13 +288,13 @@ pool_result switch_disk(const std::string& data_dir, const std::string& disk,
                .and_then([&] { return rename_entry(staged, root + "/disks/" + disk); })
                .and_then([&] { return sync_path(root + "/disks"); })
                .and_then([&] { return make_link(disk_link_target(pool, disk), waiting); });
-  if (done) done = rename_entry(waiting, link, RENAME_EXCHANGE);
+  if (done) done = replace_disk_entry(data_dir, disk, waiting);
   if (!done) {
     if (!pool.empty() && !has_entry(staged)) (void)move_to_trash(root, disk);
     return done;
   }
   if (auto synced = sync_path(data_dir + "/disks"); !synced) return synced;
-  (void)rename_entry(waiting, entry);
+  if (has_entry(waiting)) (void)rename_entry(waiting, new_trash_path(data_dir));
   if (!old_pool.empty()) (void)move_to_trash(pool_root(data_dir, old_pool), disk);
   (void)::unlink((link + switching_marker).c_str());
   return {};
@@ -345,9 +325,7 @@ pool_result rename_disk(const std::string& data_dir, const std::string& disk,
                         const std::string& new_id) {
   const auto pool = pool_of_disk(data_dir, disk);
   const auto all = pool_root(data_dir, pool) + "/disks/";
-  auto done = rename_entry(all + disk, all + new_id, RENAME_NOREPLACE).and_then([&] {
-    return sync_path(all);
-  });
+  auto done = rename_to_unused(all + disk, all + new_id).and_then([&] { return sync_path(all); });
   if (!done || pool.empty()) return done;
   (void)::unlink((data_dir + "/disks/" + disk).c_str());
   return link_disks(data_dir, pool);
@@ -377,7 +355,7 @@ pool_result take_over_disk(const std::string& data_dir, const std::string& pool,
   if (is_reachable(data_dir + "/disks/" + disk))
     return tl::unexpected(make_error(errc::conflict, "this node has " + disk + " already"));
   const auto all = pool_root(data_dir, pool) + "/disks/";
-  return rename_entry(directory, all + disk, RENAME_NOREPLACE)
+  return rename_to_unused(directory, all + disk)
       .and_then([&] { return sync_path(all); })
       .and_then([&] { return sync_path(from.parent_path()); })
       .and_then([&] { return link_disks(data_dir, pool); });

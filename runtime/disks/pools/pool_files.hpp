@@ -28,20 +28,9 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/disks/files/disk_entries.hpp"
 
 namespace blixard::disks {
-
-/// Waits for an exclusive lock on a directory, which also excludes other processes.
-class directory_lock {
- public:
-  explicit directory_lock(const std::string& path);
-  ~directory_lock();
-  directory_lock(const directory_lock&) = delete;
-  directory_lock& operator=(const directory_lock&) = delete;
-
- private:
-  unique_fd fd_;
-};
 
 /// Hold this to delete a ROOT/moving, because place_disk() may be moving saved blocks through it.
 struct moving_lock : directory_lock {

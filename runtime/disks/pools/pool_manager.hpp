@@ -61,7 +61,9 @@ class pool_manager {
     mender_fn mender = [](const std::string&) { return mend_fn{}; };
   };
 
-  explicit pool_manager(settings s) : settings_(std::move(s)) {}
+  explicit pool_manager(settings s) : settings_(std::move(s)) {
+    settle_disk_entries(settings_.data_dir);
+  }
   /// Cancels the current move, and joins the threads.
   void stop() { worker_.stop(); }
 

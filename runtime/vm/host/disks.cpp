@@ -22,6 +22,7 @@
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/disk_entries.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/files/stamp.hpp"
@@ -164,7 +165,7 @@ bool same(const set_aside_files& a, const set_aside_files& b) {
 }
 
 tl::expected<void, error> make_disk_directory(const std::string& directory, const vm_files& files) {
-  if (auto made = make_directory(directory); !made) return made;
+  if (auto made = disks::make_disk_directory(directory); !made) return made;
   return write_record(directory, files, {});
 }
 
