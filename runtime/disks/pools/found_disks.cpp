@@ -15,9 +15,11 @@
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/log.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/disks/files/disk_entries.hpp"
 #include "runtime/disks/files/replica_file.hpp"
 #include "runtime/disks/files/rollback.hpp"
 #include "runtime/disks/files/stamp.hpp"
@@ -81,8 +83,7 @@ tl::expected<pb::HeldDisk, error> held_disk(const std::string& data_dir, const s
   const bool is_only_image =
       out.generation() == 0 && ::access((directory + prefilled_name).c_str(), F_OK) == 0;
   // A renamed file has lost its stamp, but has been a replica even if it has only zeros.
-  out.set_has_data(found.is_foreign() ||
-                   (!is_only_image && allocated_bytes_of(directory + "/data") != 0));
+  out.set_has_data(found.is_foreign() || (!is_only_image && has_any_data(directory + "/data")));
   out.set_bytes(found.bytes());
   out.set_pool(pool_of_disk(data_dir, disk));
   if (const auto vm = described_vm(found)) {
@@ -92,22 +93,32 @@ tl::expected<pb::HeldDisk, error> held_disk(const std::string& data_dir, const s
   return out;
 }
 
-/// A failure shows in the listing, which then has the file under its old id.
-void keep_under_new_id(const std::string& data_dir, const pb::HeldDisk& file) {
+/// Leaves a file that is gone, or has been written since it was listed.
+tl::expected<void, error> keep_under_new_id(const std::string& data_dir, const pb::HeldDisk& file) {
   const auto disk = uuid_text(file.id());
   const auto directory = directory_of(data_dir, disk);
+  if (!has_entry(directory)) return {};
   const auto lock = lock_replica(directory);
-  if (lock && held_disk(data_dir, disk).map(&pb::HeldDisk::generation) == file.generation() &&
-      write_file(directory + diverged_name, {}, true))
-    (void)rename_disk(data_dir, disk, uuid_text(file.new_id()));
+  if (!lock) return tl::unexpected(lock.error());
+  const auto now = held_disk(data_dir, disk);
+  if (!now) return tl::unexpected(now.error());
+  if (now->generation() != file.generation()) return {};
+  return write_file(directory + diverged_name, {}, true).and_then([&] {
+    return rename_disk(data_dir, disk, uuid_text(file.new_id()));
+  });
 }
 
 void adopt(const std::string& data_dir, const pb::Pool& pool, const std::string& disk,
            const std::string& as) {
   for (const auto& root : other_roots(data_dir, pool.directory())) {
     const auto directory = root + "/disks/" + disk;
-    if (const auto lock = lock_replica(directory); lock && !is_file_in_use(directory))
-      (void)take_over_disk(data_dir, pool.name(), directory, as);
+    if (!has_entry(directory)) continue;
+    const auto done = lock_replica(directory).and_then([&](const unique_fd&) {
+      return is_file_in_use(directory)
+                 ? tl::unexpected(make_error(errc::conflict, "another process is writing to it"))
+                 : take_over_disk(data_dir, pool.name(), directory, as);
+    });
+    if (!done) logger{}.warn("cannot take over " + directory + ": " + done.error().message);
   }
 }
 
@@ -155,10 +166,9 @@ std::optional<pb::ReplicaFile> examine_replica(const std::string& data_dir, cons
   const bool is_shortened =
       status == condition::shortened || std::cmp_less(file.st_size, least_bytes);
   // A writer that connects creates a file in place of the missing one.
-  const bool is_blank =
-      file.st_blocks == 0 || ::access((directory + prefilled_name).c_str(), F_OK) == 0;
-  const bool is_recreated =
-      is_blank && (is_shortened || (status == condition::none && expected.stamp != 0));
+  const bool is_recreated = (is_shortened || (status == condition::none && expected.stamp != 0)) &&
+                            (::access((directory + prefilled_name).c_str(), F_OK) == 0 ||
+                             !has_any_data(directory + "/data"));
   if (!check_disk_reachable(data_dir, disk)) return std::nullopt;
   if (!exists || is_recreated || status == condition::inconsistent) return pb::FILE_MISSING;
   if (!is_shortened) return pb::FILE_PRESENT;
@@ -177,10 +187,11 @@ tl::expected<void, error> keep_if_written_before(const std::string& data_dir,
   if (written == 0 || written >= generation) return {};
   const std::array random{random_bits(), random_bits()};
   file->set_new_id(random.data(), sizeof random);
-  keep_under_new_id(data_dir, *file);
+  const auto kept = keep_under_new_id(data_dir, *file);
   if (::access(directory.c_str(), F_OK) != 0) return {};
-  return tl::unexpected(
-      make_error(errc::unavailable, "it has a copy that may be newer, and cannot rename it"));
+  return tl::unexpected(make_error(errc::unavailable,
+                                   "it has a copy that may be newer, and cannot rename it: " +
+                                       (kept ? "it was written meanwhile" : kept.error().message)));
 }
 
 pb::FoundDisk examine_disk(const std::string& directory, std::size_t& room) {
@@ -234,8 +245,12 @@ std::vector<pb::FoundDisk> disks_of_former_nodes(const std::string& data_dir,
 
 pb::NodeDisks list_disks(const std::string& data_dir, const pb::NodeSurvey& request,
                          const std::vector<pb::Pool>& pools) {
+  // After a failure, the listing has the file under its old id, so the cluster asks again.
   for (const auto& file : request.diverged())
-    if (!file.is_in_former_root()) keep_under_new_id(data_dir, file);
+    if (!file.is_in_former_root())
+      if (const auto kept = keep_under_new_id(data_dir, file); !kept)
+        logger{}.warn("cannot set disk " + uuid_text(file.id()) +
+                      " aside: " + kept.error().message);
   pb::NodeDisks out;
   out.set_index(request.index());
   for (const auto& pool : pools) {
@@ -254,9 +269,13 @@ pb::NodeDisks list_disks(const std::string& data_dir, const pb::NodeSurvey& requ
         std::filesystem::read_symlink(pool_root(data_dir, name), no_link).parent_path());
     if (!check_pool(data_dir, name)) out.set_is_partial(true);
   }
-  for (const auto& disk : names_in(data_dir + "/disks")) {
+  for (const auto& disk : disk_entries_in(data_dir)) {
     if (uuid_of(disk).empty()) continue;
     auto file = held_disk(data_dir, disk);
+    if (file && file->bytes() == 0) {  // its entry may have been in the middle of a replacement
+      settle_disk_entries(data_dir);
+      file = held_disk(data_dir, disk);
+    }
     if (!file && mentions_shortage(file.error().message)) return {};
     if (!file) out.set_is_partial(true);
     if (file && file->bytes() != 0) *out.add_held() = std::move(*file);
