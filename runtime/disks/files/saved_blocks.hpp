@@ -1,6 +1,9 @@
 // The blocks that repairs and resynchronisations have overwritten in a replica, for `disk undo`.
 //
 //   disks/UUID/overwritten.N         one set: a sparse file with the blocks at their offsets
+//   disks/UUID/overwritten-list.N    on ZFS: the extents of those blocks. The holes cannot tell
+//   there,
+//                                    because they are whole records, and zeroes may become holes
 //   disks/UUID/overwritten.unsaved   its size counts the blocks for which there was no room
 //   disks/UUID/overwritten.N.since   a link whose text is the age_clock at which set N was found
 //
