@@ -7,13 +7,13 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>
-#include <cstring>
+#include <string>
 #include <utility>
-#include <vector>
 
 #include "messages/unique_fd.hpp"
 #include "runtime/base/faults/fault.hpp"
 #include "runtime/base/files/sparse.hpp"
+#include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/unix_time.hpp"
 
 namespace blixard {
@@ -36,9 +36,8 @@ off_t seek(int fd, std::uint64_t offset, int whence) noexcept {
 }
 
 bool do_zeroes_follow(int fd, std::uint64_t offset) {
-  std::vector<char> bytes(sparse_chunk_bytes);
-  return ::pread(fd, bytes.data(), bytes.size(), static_cast<off_t>(offset)) >= 0 &&
-         bytes[0] == 0 && std::memcmp(bytes.data(), &bytes[1], bytes.size() - 1) == 0;
+  const auto bytes = read_text_at(fd, offset, sparse_chunk_bytes, {});
+  return bytes && bytes->find_first_not_of('\0') == std::string::npos;
 }
 
 /// Returns is_on_zfs(). If so, also keeps the caller's own reads from changing the file.
