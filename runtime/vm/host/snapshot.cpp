@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/machine_shape.hpp"
 
@@ -34,6 +35,16 @@ tl::expected<void, error> make_file(const std::string& path, std::uint64_t bytes
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
   if (fd && ::ftruncate(fd.get(), static_cast<off_t>(bytes)) == 0) return {};
   return tl::unexpected(system_error("cannot create " + path));
+}
+
+/// The filter asks whether a cluster is a hole before the guest's first write to it, which commits
+/// a ZFS pool (sparse.hpp). If the question fails, the filter reads the cluster instead. An unnamed
+/// node is removed with the filter.
+json filtered_node(const std::string& node, const std::string& file) {
+  if (!is_on_zfs(unique_fd{::open(file.c_str(), O_PATH | O_CLOEXEC)}.get())) return node;
+  return {{"driver", "blkdebug"},
+          {"image", node},
+          {"inject-error", json::array({{{"event", "none"}, {"iotype", "block-status"}}})}};
 }
 
 }  // namespace
@@ -75,7 +86,7 @@ disk_snapshot::steps disk_snapshot::filter_steps() const {
     out.push_back({"blockdev-add",
                    json{{"driver", "copy-before-write"},
                         {"node-name", name("filter", i)},
-                        {"file", block_names_[i].node},
+                        {"file", filtered_node(block_names_[i].node, info_.view.disks[i].file)},
                         {"target", name("saved", i)},
                         {"on-cbw-error", "break-snapshot"},
                         {"cbw-timeout", write_timeout_s}}
