@@ -19,6 +19,7 @@
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "messages/uuid.hpp"
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/directories.hpp"
 #include "runtime/base/os/system.hpp"
@@ -402,11 +403,11 @@ tl::expected<void, error> vm_store::adopt_directory(const vm_files& files) {
   const std::string work = directory_of(files.vm);
   const std::string old_path = work + "/" + old_disk_name;
   const bool is_of_first_release = !read_record(work);
-  if (const auto old = stat_of(old_path)) {
+  if (stat_of(old_path)) {
     const std::string own = data_dir_ + "/disks/" + files.own_disk;
     const std::string aside = data_dir_ + "/disks/" + random_uuid();
     const bool has_disk = stat_of(own + "/" + data_name).has_value();
-    const bool is_empty = held_bytes(*old) == 0;
+    const bool is_empty = !has_any_data(old_path);
     const bool is_used = has_disk ? is_of_first_release && !is_empty
                                   : is_of_first_release || files.written == vm_files::place::disk;
     const auto& to = is_used ? own : aside;
