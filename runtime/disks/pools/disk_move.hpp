@@ -1,5 +1,5 @@
 // Moves a replica to another pool of the same node: copies its files, and then switches to the copy
-// in one atomic step. After a crash the disk is whole in one of the two pools.
+// (disk_entries.hpp). After a crash the disk is whole in one of the two pools.
 //
 // The stamp and the stored checksums are written again for the new file. Other marks are not, so
 // the next resynchronisation is a full one unless the replicas have run in sync since.

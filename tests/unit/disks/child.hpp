@@ -14,6 +14,7 @@
 
 #include "messages/check.hpp"
 #include "messages/unique_fd.hpp"
+#include "runtime/base/faults/fault.hpp"
 
 namespace blixard::disks::test {
 
@@ -81,5 +82,16 @@ class child {
   unique_fd in_, out_;
   std::string output_;
 };
+
+/// Runs `work` in a forked process with these faults. Returns 0 if it has returned true, 1 if it
+/// has returned false, and 137 if a fault has ended it.
+template <class F>
+int exit_code_with_faults(const std::string& faults, F work) {
+  const pid_t pid = ::fork();
+  if (pid == 0) ::_exit(fault::arm(faults, 0) && work() ? 0 : 1);
+  int status = 0;
+  return pid > 0 && ::waitpid(pid, &status, 0) == pid && WIFEXITED(status) ? WEXITSTATUS(status)
+                                                                           : -1;
+}
 
 }  // namespace blixard::disks::test

@@ -7,6 +7,7 @@
 
 #include "messages/domain/pools.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/base/faults/fault.hpp"
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/directories.hpp"
@@ -18,6 +19,7 @@
 #include "runtime/disks/pools/found_disks.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/disks/pools/pool_manager.hpp"
+#include "tests/unit/disks/child.hpp"
 #include "tests/unit/disks/remote_node.hpp"
 
 namespace blixard::disks {
@@ -186,6 +188,65 @@ TEST_F(node_pools, only_a_marked_directory_is_removed_after_an_interrupted_switc
   EXPECT_TRUE(fs::exists(other));
   ASSERT_TRUE(write_file(other + "/switching", {}, false));
   ASSERT_TRUE(attach("ssd", false));
+  expect_whole_in("");
+}
+
+/// The same on a file system that cannot exchange two entries.
+class node_pools_without_exchange : public node_pools {
+ protected:
+  void SetUp() override {
+    if (!fault::compiled_in) GTEST_SKIP() << "this build has no fault points";
+    node_pools::SetUp();
+  }
+  /// Returns the exit code of a move whose Nth rename meets `action`.
+  int move_with(const std::string& action, int nth, const std::string& pool) {
+    return exit_code_with_faults("disks.exchange=error:" + std::to_string(EINVAL) +
+                                     ",disks.rename=" + action + "@" + std::to_string(nth),
+                                 [&] { return move_to(pool).has_value(); });
+  }
+};
+
+TEST_F(node_pools_without_exchange, a_crash_or_an_error_at_any_rename_leaves_the_disk_whole) {
+  using pools = std::pair<std::string, std::string>;
+  int gaps = 0;
+  for (const auto& [from, to] : {pools{"", "ssd"}, pools{"ssd", "hdd"}, pools{"hdd", ""}})
+    for (const std::string action : {"crash", "error:EIO"})
+      for (int nth = 1; nth <= 6; ++nth) {
+        SCOPED_TRACE(::testing::Message() << from << " to " << to << ": " << action << nth);
+        ASSERT_TRUE(pool_of_disk(data_.path(), disk_uuid) == from || move_to(from));
+        const int code = move_with(action, nth, to);
+        ASSERT_TRUE(nth < 6 || code == 0) << "a move has at most five renames";
+        gaps += has_entry(disk()) ? 0 : 1;
+        const pool_manager restarted{{.data_dir = data_.path()}};
+        const auto now = pool_of_disk(data_.path(), disk_uuid);
+        EXPECT_EQ(owner_in(disk()), "owner") << "the disk is there before any pool is attached";
+        EXPECT_TRUE(code == 0 ? now == to : now == from || (now == to && action == "crash"));
+        for (const char* name : {"ssd", "hdd"}) ASSERT_TRUE(attach(name, false));
+        expect_whole_in(now);
+        EXPECT_THAT(names_in(data_.path() + "/replaced"), IsEmpty());
+      }
+  EXPECT_EQ(gaps, 3) << "only one crash of each move leaves the disk without an entry";
+}
+
+TEST_F(node_pools_without_exchange, a_writer_creates_no_empty_disk_between_the_renames) {
+  move_with("crash", 3, "ssd");
+  ASSERT_FALSE(has_entry(disk()));
+  ASSERT_TRUE(replica_file::open(data_.path(), disk_uuid, disk_size, "owner"));
+  ASSERT_TRUE(attach("ssd", false));
+  expect_whole_in("");
+}
+
+TEST_F(node_pools, a_disk_is_not_renamed_to_an_id_that_is_in_use) {
+  constexpr const char* other = "ffffffff-4455-6677-8899-aabbccddeeff";
+  fs::create_directory(directory_of(data_.path(), other));
+  EXPECT_THAT(rename_disk(data_.path(), disk_uuid, other).error().message, HasSubstr("exists"));
+  expect_whole_in("");
+}
+
+TEST_F(node_pools, a_newer_copy_that_cannot_be_set_aside_stays_and_the_error_has_the_cause) {
+  const auto lock = lock_replica(disk());
+  EXPECT_THAT(keep_if_written_before(data_.path(), disk_uuid, 100).error().message,
+              HasSubstr("another process is writing to the replica"));
   expect_whole_in("");
 }
 
