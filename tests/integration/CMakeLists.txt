@@ -19,7 +19,7 @@ set(full api/fuzz_test api/operations_test page/add_host_test page/backups_test
   package/distribution_test package/first_vm_test package/month_test page/operations_test stores/released_test
   stores/site_test stores/suspect_test vm/away_test vm/cloud_init_test vm/identity_test vm/lan_test vm/service_test
   vm/soak_test vm/takeover_test vm/warm_cluster_test host/bond_test stores/replace_test images/real_guest_test
-  terraform/keys_test stores/standby_sqlite_test compat/hardware_test walk/tasks_test)
+  terraform/keys_test stores/standby_sqlite_test compat/hardware_test walk/tasks_test host/zfs_test)
 blixard_claim(files */*_test.py)
 foreach(file IN LISTS files)
   string(REGEX MATCH "([^/]+)/[^/]+_test.py$" name "${file}")
@@ -41,9 +41,9 @@ else()
 endif()
 # These run build scripts, and only one build may use a build directory at a time.
 set_tests_properties(readme/demo_test readme/readme_test package/package_test package/distribution_test host/kvm_test
-  host/maintenance_test package/first_vm_test package/month_test PROPERTIES RESOURCE_LOCK build_folder)
+  host/maintenance_test package/first_vm_test package/month_test host/zfs_test PROPERTIES RESOURCE_LOCK build_folder)
 set_tests_properties(host/bond_test host/kernel_test host/kvm_test host/maintenance_test package/month_test
-  images/real_guest_test PROPERTIES TIMEOUT 14400 COST 2000)
+  host/zfs_test images/real_guest_test PROPERTIES TIMEOUT 14400 COST 2000)
 set_tests_properties(cluster/links_test package/first_vm_test stores/incremental_test vm/lan_test terraform/keys_test
   stores/standby_sqlite_test PROPERTIES TIMEOUT 3600)
 # Start the longest tests first, so that the run does not end by waiting for one of them.

@@ -56,12 +56,13 @@ FILES = {
     # `blixard init` listens on the interface of the default route. The host has no NIC, so the route leads nowhere.
     "etc/systemd/network/lan.netdev": "[NetDev]\nName=lan\nKind=dummy\n",
     "etc/systemd/network/lan.network": "[Match]\nName=lan\n[Network]\nAddress=10.0.0.1/24\nGateway=10.0.0.254\n",
+    "etc/dkms/zfs.conf": "MAKE[0]='make KCFLAGS=-g0'\n",  # without debug information, ZFS compiles faster
     "share/.keep": "",
 }
-OPTIONS = ["--variant=apt", "--dpkgopt=force-unsafe-io", "--dpkgopt=force-confold",
+OPTIONS = ["--variant=apt", "--components=main,contrib", "--dpkgopt=force-unsafe-io", "--dpkgopt=force-confold",
            "--dpkgopt=path-exclude=/usr/share/doc/*", "--dpkgopt=path-exclude=/usr/share/locale/*",
            '--customize-hook=chroot "$1" systemctl enable systemd-networkd',
-           '--customize-hook=chroot "$1" systemctl mask apt-daily.timer apt-daily-upgrade.timer',
+           '--customize-hook=chroot "$1" systemctl mask apt-daily.timer apt-daily-upgrade.timer zfs.target',
            '--customize-hook=: > "$1/etc/resolv.conf"']
 
 
