@@ -105,13 +105,17 @@ void description::identify_os(std::string_view name) {
   const bool is_arm = std::ranges::any_of(
       words, [](std::string_view word) { return is_one_of(word, "arm arm32 arm64 aarch64"); });
   if (is_arm) need_x86("ARM (" + as_utf8(trimmed(name), 40) + ")");
-  if (!is_os_known && (first.starts_with("darwin") || first.starts_with("macos")))
-    warn("the guest is macOS, which does not boot without Apple's firmware", "");
+  if (!is_os_known && (first.starts_with("darwin") || first.starts_with("macos"))) note_macos();
   is_windows = is_windows || (first.starts_with("win") && !is_one_of(first, "wind windriver")) ||
                is_one_of(first, "longhorn longhorn64guest longhornguest whistler nt4") ||
                contains(text, "microsoft windows") || contains(text, "familyname='windows");
   const bool is_vague = first.starts_with("other") || first == "unknown";
   is_os_known = is_os_known || is_windows || !is_vague || contains(text, "linux");
+}
+
+void description::note_macos() {
+  if (!std::exchange(is_macos, true))
+    warn("the guest is macOS, which does not boot without Apple's firmware", "");
 }
 
 void description::order_disks(std::vector<std::string_view> boot_order) {
@@ -155,6 +159,7 @@ void description::refuse_large_sectors(std::string_view disk) {
 }
 
 void description::check_qemu_options(std::string_view options) {
+  if (contains(options, "isa-applesmc")) note_macos();  // Apple's system management controller
   constexpr std::string_view key = "logical_block_size";
   for (auto at = options.find(key); at != options.npos; at = options.find(key, at + 1))
     if (const auto rest = options.substr(at + key.size());

@@ -79,6 +79,7 @@ struct description {
   std::string uuid;  // 16 bytes, in the order that the guest saw; empty if unspecified
   firmware firmware_type = firmware::unspecified;
   bool is_windows = false;
+  bool is_macos = false;
   bool is_os_known = false;  // false if the descriptor does not identify the operating system
   bool is_x86 = true;
   bool has_tpm = false;
@@ -122,6 +123,7 @@ struct description {
   void refuse_large_sectors(std::string_view disk);
   /// Refuses raw QEMU options that give a disk such sectors.
   void check_qemu_options(std::string_view options);
+  void note_macos();
   void lose_host_device(std::string_view was);
   /// Parses the value of the descriptor's `key`. An invalid number adds a problem and yields 0.
   [[nodiscard]] std::uint64_t number(std::string_view key, std::string_view text,

@@ -339,6 +339,18 @@ TEST(descriptors, large_sectors_in_qemu_options_are_refused) {
   }
 }
 
+TEST(descriptors, macos_is_recognised_by_its_system_management_controller) {
+  for (const auto& text : std::vector<std::string>{
+           "ide0: a\nostype: other\nargs: -device isa-applesmc,osk=\"KEY\"",
+           domain_with(libvirt_disk("a", "vda"),
+                       "<qemu:commandline><qemu:arg value='-device'/>"
+                       "<qemu:arg value='isa-applesmc,osk=KEY'/></qemu:commandline>")}) {
+    const auto problems = describe(text)->problems;
+    ASSERT_EQ(problems.size(), 1U) << text;
+    EXPECT_THAT(problems[0].message, HasSubstr("the guest is macOS"));
+  }
+}
+
 TEST(descriptors, the_boot_disk_comes_first) {
   const auto in_order = ovf_disk("a", 1, 0) + ovf_disk("b", 1, 1);
   for (const auto& [text, is_assumed] : std::vector<std::pair<std::string, bool>>{
