@@ -48,6 +48,7 @@ void memory_stream::send(unique_fd to, send_options how, std::uint64_t now_ms) {
   state_ = {};
   state_.status = step::flowing;
   holds_guest_ = is_sender_ = true;
+  is_set_up_ = false;
   cancel_reason_.clear();
   stream_ = std::move(to);
   now_ms_ = progress_ms_ = now_ms;
@@ -150,7 +151,9 @@ void memory_stream::parse_stats(std::string_view text) {
   const auto all = json::parse(text, nullptr, false);
   const auto ram = all.find("ram");
   if (ram == all.end()) return;
-  if (statistic(*ram, "transferred") != state_.sent_bytes) progress_ms_ = now_ms_;
+  // QEMU has no such statistics during its setup.
+  if (!std::exchange(is_set_up_, true) || statistic(*ram, "transferred") != state_.sent_bytes)
+    progress_ms_ = now_ms_;
   state_.sent_bytes = statistic(*ram, "transferred");
   state_.left_bytes = statistic(*ram, "remaining");
   state_.total_bytes = statistic(*ram, "total");
@@ -168,8 +171,8 @@ bool memory_stream::tick(std::uint64_t now_ms) {
   now_ms_ = now_ms;
   if (const auto due = deadline(); due && *due <= now_ms) {
     poll_ms_ = now_ms + poll_interval_ms;
-    if (now_ms >= progress_ms_ + silence_ms)
-      cancel("nothing could be sent for " + std::to_string(silence_ms / 1000) + " s");
+    if (const auto limit_ms = is_set_up_ ? silence_ms : setup_ms; now_ms >= progress_ms_ + limit_ms)
+      cancel("nothing could be sent for " + std::to_string(limit_ms / 1000) + " s");
     if (!std::exchange(is_query_pending_, true))
       qemu_.execute_qmp("query-migrate", {}, -1, [this](const auto& answer) {
         is_query_pending_ = false;

@@ -27,6 +27,9 @@ class memory_stream {
   static constexpr std::uint64_t poll_interval_ms = 100;
   /// Sending fails if it makes no progress for this long.
   static constexpr std::uint64_t silence_ms = 10'000;
+  /// The time that QEMU may take before it sends anything. KVM first write-protects all of the
+  /// guest's pages.
+  static constexpr std::uint64_t setup_ms = 120'000;
 
   /// `qemu` and `state` must outlive this object. `incoming` is true if QEMU was started to receive
   /// memory instead of booting.
@@ -84,6 +87,7 @@ class memory_stream {
   bool holds_guest_ = false;
   bool published_holds_ = false;
   bool is_sender_ = false;
+  bool is_set_up_ = false;         // QEMU has begun to send memory
   bool is_query_pending_ = false;  // a query for statistics is pending
   unique_fd stream_;  // kept for shutdown(2): a QEMU that is blocked on it ignores commands
   std::string cancel_reason_;  // the reason, if the send was cancelled

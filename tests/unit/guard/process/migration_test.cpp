@@ -116,7 +116,9 @@ class migrating_guard : public ::testing::Test {
     if (!name.starts_with("query-")) received.push_back(name);
     arguments_[name] = command.value("arguments", nlohmann::json{});
     send_to_guard(
-        {{"id", command.at("id")}, {"return", {{"ram", stats_}, {"status", "postmigrate"}}}});
+        {{"id", command.at("id")},
+         {"return", is_in_setup_ ? nlohmann::json{{"status", "setup"}}
+                                 : nlohmann::json{{"ram", stats_}, {"status", "postmigrate"}}}});
   }
   void send_to_guard(const nlohmann::json& message) {
     const auto line = message.dump() + "\n";
@@ -139,6 +141,7 @@ class migrating_guard : public ::testing::Test {
   unique_fd far_end_;
   std::uint64_t now_ms_ = 1000;
   bool keeps_running_ = true;
+  bool is_in_setup_ = false;
   nlohmann::json stats_ = nlohmann::json::object();
   std::map<std::string, nlohmann::json> arguments_;  // the latest arguments of each command
 };
@@ -208,12 +211,23 @@ TEST_F(migrating_guard, a_busy_guest_gets_a_higher_downtime_limit_and_is_finally
 TEST_F(migrating_guard, a_stalled_stream_is_closed) {
   start("tcg");
   (void)start_outgoing();
+  (void)after(memory_stream::poll_interval_ms);
   (void)after(memory_stream::silence_ms - memory_stream::poll_interval_ms);
   EXPECT_FALSE(stream_is_closed());
   (void)after(memory_stream::poll_interval_ms);
   EXPECT_TRUE(stream_is_closed());
   EXPECT_THAT(qemu_reports("failed"), Contains("cont"));
   EXPECT_EQ(state_.migration_error, "nothing could be sent for 10 s");
+}
+
+TEST_F(migrating_guard, qemu_gets_more_time_to_prepare_the_memory_of_a_large_guest) {
+  start("kvm");
+  is_in_setup_ = true;
+  (void)start_outgoing();
+  (void)after(memory_stream::setup_ms - memory_stream::poll_interval_ms);
+  EXPECT_FALSE(stream_is_closed());
+  (void)after(memory_stream::poll_interval_ms);
+  EXPECT_TRUE(stream_is_closed());
 }
 
 TEST_F(migrating_guard, the_guest_stays_on_the_source_if_the_targets_memory_differs) {
