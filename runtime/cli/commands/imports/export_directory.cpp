@@ -39,10 +39,13 @@ std::string export_directory::path_of(std::string_view suffix) const {
 
 build::checked export_directory::open() {
   // libvirt gives the files to QEMU's user, who must be able to reach them.
-  if (::mkdir(directory_.c_str(), 0711) == 0)
-    is_new_ = true;
-  else if (const int why = errno; why != EEXIST)
+  constexpr mode_t mode = 0711;
+  is_new_ = ::mkdir(directory_.c_str(), mode) == 0;
+  // The umask applies to mkdir, but not to chmod.
+  if (is_new_ ? ::chmod(directory_.c_str(), mode) != 0 : errno != EEXIST) {
+    const int why = errno;
     return build::refuse(system_error("cannot create the directory " + directory_, why).message);
+  }
   for (const char* suffix : {".xml", ".qcow2", ".qcow2.json", ".seed.iso", ".nvram", ".tpm"})
     if (struct stat info{}; ::lstat(path_of(suffix).c_str(), &info) == 0)
       return build::refuse(path_of(suffix) + " already exists", "export to another directory",
