@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "messages/disk_serial.hpp"
 #include "runtime/disks/files/direct_io.hpp"
 #include "runtime/guard/shared/machine_shape.hpp"
 #include "runtime/guard/shared/qemu_names.hpp"

@@ -13,10 +13,6 @@ std::string node_of_disk(std::string_view id) {
 }
 std::string device_of_disk(std::string_view id) { return "disk-" + node_of_disk(id); }
 std::string name_of_port(std::size_t port) { return "port" + std::to_string(port); }
-std::string serial_of_disk(const std::string& name) {
-  constexpr std::size_t serial_max = 20;
-  return name.substr(0, serial_max);
-}
 
 std::string hostfwd_add(const std::string& forward) {
   return nlohmann::json{{"command-line", "hostfwd_add net0 " + forward}}.dump();

@@ -19,9 +19,6 @@ inline constexpr const char* disk_thread_object = "iothread,id=disks";
 [[nodiscard]] std::string node_of_disk(std::string_view id);
 [[nodiscard]] std::string device_of_disk(std::string_view id);
 [[nodiscard]] std::string name_of_port(std::size_t port);
-/// Returns the serial number by which the guest identifies the disk: its name, cut to virtio's
-/// limit.
-[[nodiscard]] std::string serial_of_disk(const std::string& name);
 
 /// The QMP command, and its arguments, for adding or removing a port forward on the first NIC.
 /// `forward` is in QEMU's notation: "tcp:127.0.0.1:8080-:80".

@@ -8,6 +8,7 @@
 #include <charconv>
 #include <set>
 
+#include "messages/disk_serial.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/os/system.hpp"

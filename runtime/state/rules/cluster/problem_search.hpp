@@ -102,6 +102,7 @@ class problem_search {
   void check_bridges(const pb::Node& node);
 
   void check_vm(const pb::Vm& vm);
+  void check_serials(const pb::Vm& vm, const subject& about);
   void check_guest(const pb::Vm& vm, const subject& about);
   void check_outage(const pb::Vm& vm, const subject& about);
   void check_replicas(const char* noun, const subject& about, const pb::Vm& vm);

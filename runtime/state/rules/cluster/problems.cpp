@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/disk_serial.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/image_holders.hpp"
 #include "messages/domain/levels.hpp"
@@ -234,6 +235,7 @@ void problem_search::check_vm(const pb::Vm& vm) {
   if (nodes_.level >= stored_checksums_level) check_damage("VM ", about, has_known_damage(vm), vm);
   note_unverified(about, why_unverified(vm, in_.verify_every_seconds, now_ms_, nodes_.level));
   check_outage(vm, about);
+  check_serials(vm, about);
   if (vm.desired() == pb::DESIRED_STOPPED) return;
   const bool is_starting = vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;
   const bool is_stalled = is_paused_by_node(vm);
@@ -275,6 +277,22 @@ void problem_search::check_guest(const pb::Vm& vm, const subject& about) {
   if (vm.spec().placement().node() != 0) return;  // its user wants no failover
   if (const auto node = node_without_failover(nodes_, vm))
     report("/failover", " cannot fail over to its replica on node " + names_(node.value()));
+}
+
+/// Earlier releases attached such disks, and a backup of their VM still has both.
+void problem_search::check_serials(const pb::Vm& vm, const subject& about) {
+  for (auto one = vm.disks().begin(); one != vm.disks().end(); ++one) {
+    if (one->name().size() < serial_max_bytes) continue;
+    const auto serial = serial_of_disk(one->name());
+    const auto other = std::find_if(std::next(one), vm.disks().end(),
+                                    [&](const auto& d) { return d.name().starts_with(serial); });
+    if (other == vm.disks().end()) continue;
+    add(alert_kinds::vm_degraded, "vm.degraded/" + std::to_string(vm.id()) + "/serial", about,
+        {"VM " + about.text() + " has two disks with the serial number " + serial + ": " +
+             one->name() + " and " + other->name(),
+         "mount them by UUID and silence this problem, or copy one to a disk with a shorter name"});
+    return;
+  }
 }
 
 /// An outage that is over is only notified, unless the outages keep coming.

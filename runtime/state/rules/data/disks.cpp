@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/disk_serial.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
@@ -63,6 +64,7 @@ class disk_commands : command_context {
  private:
   void attach_to_stopped_vm(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
   void attach_to_running_vm(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
+  bool check_serial_is_free(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
   void cancel_detach(const pb::Vm& vm, int index, pb::Answer& answer);
   void set_size_and_limits(const pb::DiskSet& request, pb::Answer& answer);
   void set_limits(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm,
@@ -187,12 +189,41 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
     return refuse(answer, errc::invalid_state,
                   vm_label(*vm) + " has " + std::to_string(vm_disks_max) +
                       worded(" disks, the maximum", " disks, the most"));
+  if (!check_serial_is_free(*found, *vm, answer)) return;
   if (const auto ok = check_gate_for_attachment(vms_and_nodes.inventory(), *vm, *found); !ok)
     return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
   auto disk = *found;  // copied, because the table entry is about to change
   record_change(*this, *disk.mutable_disk());
   is_fully_stopped(*vm) ? attach_to_stopped_vm(disk, *vm, answer)
                         : attach_to_running_vm(disk, *vm, answer);
+}
+
+/// An attachment that was accepted before goes through: the leader repeats that of a waiting disk,
+/// and a rollback attaches again what it has detached in the same entry.
+bool disk_commands::check_serial_is_free(const pb::NamedDisk& disk, const pb::Vm& vm,
+                                         pb::Answer& answer) {
+  const auto& name = disk.disk().name();
+  if (level() < unique_serials_level || name.size() < serial_max_bytes ||
+      !disk.waits_for().empty() || disk.disk().meta().revision() == applied.value())
+    return true;
+  const auto serial = serial_of_disk(name);
+  std::string other;
+  for (const auto& attached : vm.disks())
+    if (attached.name().starts_with(serial)) other = attached.name();
+  const auto prefix = disk_key(vm.spec().tenant(), serial);
+  vms_and_nodes.detached_disks().items().for_each_from(
+      std::string_view{prefix}, [&](const disk_table::item& i) {
+        if (!i.message->key().starts_with(prefix)) return false;
+        if (i.message->waits_for() == vm.spec().name()) other = i.message->disk().name();
+        return other.empty();
+      });
+  if (other.empty()) return true;
+  refuse(
+      answer, errc::conflict,
+      "the guest could not tell " + disk_label(name) + " from " + disk_label(other) +
+          ": both would have the serial number " + quote(serial),
+      "use names that differ in their first " + std::to_string(serial_max_bytes) + " characters");
+  return false;
 }
 
 void disk_commands::attach_to_stopped_vm(const pb::NamedDisk& disk, const pb::Vm& vm,

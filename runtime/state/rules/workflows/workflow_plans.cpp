@@ -256,17 +256,24 @@ class workflow_plan : command_context {
     step.set_vm(bounded(vm, step_name_max_bytes));
   }
 
-  /// Applies the commands so far to a copy of the state, and then `last`.
-  [[nodiscard]] pb::Answer try_steps(std::span<const pb::Command> last = {}) const {
+  /// Applies the commands so far to a copy of the state, and then those of a rollback as one entry.
+  [[nodiscard]] pb::Answer try_steps(std::span<const pb::Command> rollback = {}) const {
     std::vector<pb::Command> commands;
     for (const auto& step : steps_)
       if (!runs_job(step)) CHECK(commands.emplace_back().ParseFromString(step.request()));
-    commands.insert(commands.end(), last.begin(), last.end());
+    commands.insert(commands.end(), rollback.begin(), rollback.end());
     for (auto& c : commands) {
       c.set_time_ms(time_ms);
       *c.mutable_who() = tables.who;
     }
-    return try_commands(*scratch_tables(tables), commands);
+    const auto copy = scratch_tables(tables);
+    const std::span all{commands};
+    applied_result tried;
+    tried.answer =
+        std::make_unique<pb::Answer>(try_commands(*copy, all.first(all.size() - rollback.size())));
+    if (tried.answer->error() == 0 && !rollback.empty())
+      dispatch_rollback(*scratch_tables(*copy), all.last(rollback.size()), tried);
+    return std::move(*tried.answer);
   }
 
   // ---------------------------------------------------------------- one VM

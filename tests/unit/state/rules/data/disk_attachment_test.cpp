@@ -137,6 +137,26 @@ struct disk_hotplug : testing::named_disks {
   }
 };
 
+TEST_F(disk_hotplug, a_disk_is_refused_if_another_disk_of_the_vm_has_its_serial_number) {
+  if (testing::tested_level() < unique_serials_level) GTEST_SKIP() << "needs feature level 6";
+  const std::string serial = "postgres-production-";
+  const auto shorter = serial.substr(0, serial.size() - 1);
+  for (const auto& name : {serial + "data", serial + "wal", shorter, shorter + "2-wal"})
+    ASSERT_EQ(create_disk(name).message(), "");
+  ASSERT_EQ(attach(serial + "data", "db").message(), "");
+  EXPECT_EQ(attach(serial + "wal", "db").message(),
+            "the guest could not tell disk 'postgres-production-wal' from disk "
+            "'postgres-production-data': both would have the serial number 'postgres-production-'")
+      << "the other disk is still being attached";
+  EXPECT_EQ(attach(serial + "data", "db").message(), "") << "a repeated request";
+  ASSERT_EQ(apply_hotplug("db"), errc::ok);
+  EXPECT_EQ(code_of(attach(serial + "wal", "db")), errc::conflict);
+  EXPECT_EQ(attach(shorter, "db").message(), "");
+  EXPECT_EQ(attach(shorter + "2-wal", "db").message(), "");
+  ASSERT_EQ(code_of(create_vm("other", GiB, 'c')), errc::ok);
+  EXPECT_EQ(attach(serial + "wal", "other").message(), "");
+}
+
 TEST_F(disk_hotplug, a_new_disk_is_attached_once_the_others_are_closed_and_uses_their_nodes) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
