@@ -49,7 +49,7 @@ class Selftest(Case):
             self.assertEqual(self.nodes.ok(resource, "list")[key], [])
 
     def test_healthy_hosts_pass_every_check_but_kvm(self):
-        expected = {**dict.fromkeys(CHECKS, "passed"), "kvm": "failed"}
+        expected = {**dict.fromkeys(CHECKS, "passed"), "kvm": "failed", "cpu": "skipped"}
         self.assertEqual(self.outcomes(), {1: expected, 2: expected}, self.checks)
         measured = [check["value"] for check in self.checks if check["name"] in ("fsync", "link", "speed")]
         self.assertEqual([value > 0 for value in measured], [True] * 6)
@@ -70,7 +70,7 @@ class Selftest(Case):
         second.env = {**second.env, **shifted_clock_env(1, self.directory)}
         second.start()
         self.nodes.wait_ready().wait_voters().ok("quota", "set", "selftest", "--disk", "32M")
-        expected = {**dict.fromkeys(CHECKS, "passed"), "speed": "skipped",
+        expected = {**dict.fromkeys(CHECKS, "passed"), "speed": "skipped", "cpu": "skipped",
                     **dict.fromkeys(("kvm", "mtu", "dns", "snapshot"), "failed")}
         self.nodes.ok("network", "set", "default", "--dns", hosts.lan.TEST)  # no server listens there
         self.assertEqual(self.outcomes("--resolve", "outside.test"),

@@ -48,6 +48,7 @@ cat /proc/sys/kernel/random/boot_id)";
 constexpr const char* identity_script =
     R"(dd if=/dev/vda iflag=direct count=1 2>/dev/null | grep -q selftest || echo lost its disk
 cat /proc/sys/kernel/random/boot_id)";
+constexpr const char* cpu_flags_script = R"(grep -m1 ^flags /proc/cpuinfo | tr '\n' ' ')";
 /// Receives from $0 for a second. Prints the uptime and the received bytes, before and after.
 constexpr const char* speed_script =
     R"(now() { read up rest </proc/uptime; read n </sys/class/net/eth0/statistics/rx_bytes; echo $up $n; }
@@ -77,6 +78,7 @@ struct tested_node {
   std::string address = {};
   std::string boot_id = {};  // empty unless the guest has booted
   bool has_kvm = false;
+  std::string cpu_model = {};
   std::optional<std::pair<double, double>> syncs_before = {};  // total seconds, and count
   std::vector<std::pair<const char*, verdict>> checks = {};
 
@@ -105,6 +107,7 @@ class selftest {
     // The network is tested while each VM is still on its own node.
     for (auto& node : nodes_)
       check_guest(node, {{"kvm", &selftest::kvm},
+                         {"cpu", &selftest::cpu},
                          {"network", &selftest::network},
                          {"mtu", &selftest::mtu},
                          {"dns", &selftest::dns},
@@ -357,6 +360,7 @@ class selftest {
   verdict boot(tested_node& node) {
     const auto output = act({"wait", "vm", node.vm}).and_then([&](const pb::Answer& shown) {
       node.has_kvm = shown.vm().accelerator() == "kvm";
+      node.cpu_model = shown.vm().started_as().cpu();
       return in_guest(node.vm, setup_script).map([&](std::string id) {
         node.address = shown.vm().nics().empty() ? "none" : shown.vm().nics(0).address();
         return id;
@@ -373,6 +377,19 @@ class selftest {
     return verdict::failed("guests are emulated, which is many times slower",
                            "enable virtualization in the host's firmware and restart the node; its "
                            "log names the cause");
+  }
+
+  /// Never fails: a guest that lacks features of its host is the price of live migration.
+  verdict cpu(tested_node& node) {
+    if (!node.has_kvm) return verdict::skipped("guests are emulated");
+    const auto flags = in_guest(node.vm, cpu_flags_script);
+    if (!flags) return failure_of(node, flags.error());
+    std::string lost;
+    for (const auto& feature : node.info.qemu().host_features())
+      if (!flags->contains(" " + feature + " ")) lost += (lost.empty() ? "" : ", ") + feature;
+    if (lost.empty()) return {};
+    return {.detail = "guests get CPU model " + node.cpu_model + ", without the host's " + lost,
+            .remedy = "`--cpu host` gives a VM all features, but no live migration"};
   }
 
   /// Pings all other test VMs, and fails with the nodes of those that do not answer.

@@ -55,7 +55,7 @@ std::string selftest_text(const command_result& r, const invocation& inv, std::s
     std::map<std::string, std::string> skipped;  // the names of the checks, by reason
   };
   std::map<std::uint64_t, row> rows;
-  std::string failures;
+  std::string findings;
   for (const auto& check : r.answer->selftest().checks()) {
     auto& of_node = rows[check.node()];
     const auto detail = printable(inv.names().in(check.detail()));
@@ -66,11 +66,12 @@ std::string selftest_text(const command_result& r, const invocation& inv, std::s
       continue;
     }
     ++of_node.ran;
-    if (check.outcome() == pb::SelftestReport::PASSED)
-      ++of_node.passed;
-    else
-      failures += "\nFAILED on node " + inv.names().of(check.node()) + ": " + check.name() + ": " +
-                  detail + "\n  remedy: " + printable(inv.names().in(check.remedy())) + "\n";
+    const bool has_passed = check.outcome() == pb::SelftestReport::PASSED;
+    of_node.passed += has_passed ? 1 : 0;
+    if (!has_passed || !detail.empty())
+      findings += std::string{has_passed ? "\nnote" : "\nFAILED"} + " on node " +
+                  inv.names().of(check.node()) + ": " + check.name() + ": " + detail +
+                  "\n  remedy: " + printable(inv.names().in(check.remedy())) + "\n";
   }
   text_table table({"NODE", ">PASSED", ">FSYNC", ">CLOCK", ">SPEED", ">LINK"});
   std::string skips;
@@ -80,7 +81,7 @@ std::string selftest_text(const command_result& r, const invocation& inv, std::s
     for (const auto& [reason, names] : one.skipped)
       skips += "skipped on node " + inv.names().of(node) + ": " + names + ": " + reason + "\n";
   }
-  return table.str() + (skips.empty() ? "" : "\n") + skips + failures +
+  return table.str() + (skips.empty() ? "" : "\n") + skips + findings +
          (r.ok() ? "\nno check failed\n" : "\n");
 }
 

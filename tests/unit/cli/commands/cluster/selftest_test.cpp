@@ -69,22 +69,28 @@ class selftest_cluster final : public command_runner {
     if (has("put 30720")) return "writer";
     if (has("skip=30720"))
       return command.args[0].ends_with("pool1-clone") ? "pool's clone" : "clone";
+    if (has("cpuinfo")) return "cpu flags";
     if (has("touch")) return "stop writer";
     return has("rx_bytes") ? "transfer" : has("of=/dev/vda") ? "setup" : "identity";
   }
 
   [[nodiscard]] std::string healthy(const std::string& topic, bool is_second) const {
-    const std::string node = "state: NODE_READY incarnation: 1 backends: BACKEND_QEMU";
+    const std::string node =
+        "state: NODE_READY incarnation: 1 backends: BACKEND_QEMU "
+        "qemu { host_features: ['avx', 'avx2', 'sha_ni'] }";
     const std::string replica = "copies { state: COPY_IN_SYNC }";
     const std::map<std::string, std::string> answers{
         {"node list", "nodes { nodes { id: 1 " + node + " } nodes { id: 2 " + node +
                           " pools {} pools { name: 'ssd' } } }"},
-        {"wait vm", std::string{"vm { accelerator: 'kvm' nics { address: '10.77.0."} +
-                        (is_second ? "2" : "1") + "' } }"},
+        {"wait vm",
+         std::string{
+             "vm { accelerator: 'kvm' started_as { cpu: 'Haswell-v4' } nics { address: '10.77.0."} +
+             (is_second ? "2" : "1") + "' } }"},
         {"vm show", "vm { disks { " + replica + replica + " } }"},
         {"cluster network", "paths { paths { bytes_per_second: 1073741824 } }"},
         {"setup", "guest_output { out: 'id' }"},
         {"identity", "guest_output { out: 'id' }"},
+        {"cpu flags", "guest_output { out: 'flags : avx avx2 sha_ni ' }"},
         {"writer", "guest_output { out: '1 1 sum -' }"},
         {"clone", "guest_output { out: '8 7 sum -' }"},
         {"pool's clone", "guest_output { out: '7 7 sum -' }"},
@@ -122,9 +128,19 @@ TEST(selftest, a_healthy_cluster_passes_every_check_and_nothing_remains) {
   EXPECT_TRUE(r.ok());
   EXPECT_EQ(render_text(r, test::command("cluster selftest")),
             "NODE    PASSED  FSYNC  CLOCK   SPEED  LINK\n"
-            "1     13 of 13    1ms   +0ns  100M/s  1G/s\n"
-            "2     13 of 13    1ms   +0ns  100M/s  1G/s\n\nno check failed\n");
+            "1     14 of 14    1ms   +0ns  100M/s  1G/s\n"
+            "2     14 of 14    1ms   +0ns  100M/s  1G/s\n\nno check failed\n");
   EXPECT_THAT(cluster.existing, IsEmpty());
+}
+
+TEST(selftest, features_that_a_guest_loses_are_named_but_are_no_failure) {
+  selftest_cluster cluster;
+  cluster.faults["cpu flags"] = "guest_output { out: 'flags : fpu avx2 ' }";
+  const auto r = cluster.test();
+  EXPECT_TRUE(r.ok());
+  EXPECT_THAT(render_text(r, test::command("cluster selftest")),
+              HasSubstr("/s\n\nnote on node 2: cpu: guests get CPU model Haswell-v4, without the "
+                        "host's avx, sha_ni\n  remedy: `--cpu host`"));
 }
 
 TEST(selftest, each_fault_fails_its_check_and_no_other) {
