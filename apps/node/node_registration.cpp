@@ -24,9 +24,12 @@ void describe_qemu(pb::Node& n) {
     offer.set_why_unconfined(qemu.why_unconfined);
     offer.set_why_emulated(qemu.accelerator == "kvm" ? "" : vm::clean_line(qemu.why));
     offer.set_swtpm(!qemu.swtpm.empty());
-    offer.mutable_cpus()->Add(qemu.offer.cpus.begin(), qemu.offer.cpus.end());
-    offer.mutable_types()->Add(qemu.offer.types.begin(), qemu.offer.types.end());
-    offer.mutable_cpu_flags()->Add(qemu.offer.cpu_flags.begin(), qemu.offer.cpu_flags.end());
+    const auto copy = [](const auto& from, auto* to) { to->Add(from.begin(), from.end()); };
+    copy(qemu.offer.cpus, offer.mutable_cpus());
+    copy(qemu.offer.cpus_without_tsx, offer.mutable_cpus_without_tsx());
+    copy(qemu.offer.types, offer.mutable_types());
+    copy(qemu.offer.cpu_flags, offer.mutable_cpu_flags());
+    copy(qemu.offer.host_features, offer.mutable_host_features());
     offer.set_vendor(qemu.offer.vendor);
     offer.set_address_bits(qemu.offer.address_bits);
     const auto ovmf = vm::find_ovmf();

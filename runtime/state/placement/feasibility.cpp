@@ -90,7 +90,7 @@ bool check_identity(const request& r, const node_usage& n, collector& c) {
   if (r.in.level >= firmware_level && has_backend(*n.info, pb::BACKEND_QEMU) &&
       !has_firmware(*n.info, r.spec) && c.add(of_kind(objection_kind::firmware)))
     return true;
-  if (r.in.level >= machines_level && !has_cpu(*n.info, r.spec.cpu()) &&
+  if (r.in.level >= machines_level && !has_cpu(*n.info, r.spec.cpu(), r.in.level) &&
       c.add(of_kind(objection_kind::cpu)))
     return true;
   return r.needs_guest && !n.info->guest_missing().empty() &&
@@ -256,7 +256,7 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
     case guest:
       return make_reason(reason::LACKS_GUEST, {}, {n.info->guest_missing()});
     case cpu:
-      return lacks_cpu(*n.info, r.spec.cpu());
+      return lacks_cpu(*n.info, r.spec.cpu(), r.in.level);
     case label:
       return label_reason(r.spec.placement().constraints(o.constraint), *n.info);
     case tpm:

@@ -25,6 +25,19 @@ bool lists(const google::protobuf::RepeatedPtrField<std::string>& names, const s
   return std::find(names.begin(), names.end(), name) != names.end();
 }
 
+/// Returns true if a CPU model that is chosen on this node has TSX taken out.
+bool takes_out_tsx(const pb::QemuOffer& offer, std::uint32_t level) {
+  return level >= no_tsx_level && !offer.cpus_without_tsx().empty();
+}
+
+const auto& models_of(const pb::QemuOffer& offer, bool without_tsx) {
+  return without_tsx ? offer.cpus_without_tsx() : offer.cpus();
+}
+
+const auto& models_to_choose(const pb::Node& node, std::uint32_t level) {
+  return models_of(node.qemu(), takes_out_tsx(node.qemu(), level));
+}
+
 bool has_network(const pb::Node& node) { return reach_of(node).who != pb::Node::REACH_NONE; }
 
 /// Returns true if --cpu auto cannot give the VM a named model on this node.
@@ -53,7 +66,8 @@ reason vm_cold_reason(const pb::Vm& vm, const pb::Node& from, std::uint32_t leve
   return vm.has_not_live() ? vm.not_live() : make_reason(reason::COLD_NOT_RUNNING);
 }
 
-reason incompatibility_reason(const pb::Machine& has, const pb::Node& from, const pb::Node& to) {
+reason incompatibility_reason(const pb::Machine& has, const pb::Node& from, const pb::Node& to,
+                              std::uint32_t level) {
   const auto& here = from.qemu();
   const auto& there = to.qemu();
   if (from.accelerator() != to.accelerator())
@@ -61,7 +75,7 @@ reason incompatibility_reason(const pb::Machine& has, const pb::Node& from, cons
                        {from.accelerator(), to.accelerator()});
   if (here.vendor() != there.vendor())
     return make_reason(reason::COLD_VENDOR, {from.id(), to.id()}, {here.vendor(), there.vendor()});
-  if (!lists(there.cpus(), has.cpu()))
+  if (!has_model_of(to, has, level))
     return make_reason(reason::COLD_NO_CPU, {to.id()}, {has.cpu()});
   if (there.address_bits() < has.address_bits())
     return make_reason(reason::COLD_ADDRESS_BITS,
@@ -85,7 +99,7 @@ std::vector<const pb::QemuOffer*> peers_of(const inventory& in, const pb::Node& 
   in.nodes.for_each([&](const node_usage& n) {
     const pb::Node& node = *n.info;
     const auto is_met = [&](const pb::Constraint& c) { return satisfies(node.labels(), c); };
-    if (!node.removed() && !node.qemu().cpus().empty() && has_cpu(node, spec.cpu()) &&
+    if (!node.removed() && !node.qemu().cpus().empty() && has_cpu(node, spec.cpu(), in.level) &&
         has_firmware(node, spec) && node.accelerator() == home.accelerator() &&
         node.qemu().vendor() == home.qemu().vendor() &&
         n.capacity.memory_bytes >= spec.memory_bytes() &&
@@ -121,7 +135,8 @@ reason cold_migration_reason(const pb::Vm& vm, const pb::Node& from, const pb::N
       vm.accelerator() != to.accelerator())
     return make_reason(reason::COLD_ACCELERATOR, {from.id(), to.id()},
                        {vm.accelerator(), to.accelerator()});
-  if (auto why = incompatibility_reason(vm.started_as(), from, to); why.code() != reason::NOTHING)
+  if (auto why = incompatibility_reason(vm.started_as(), from, to, level);
+      why.code() != reason::NOTHING)
     return why;
   const auto flag = missing_cpu_flag(vm.started_as(), to, level);
   return flag.empty() ? reason{} : make_reason(reason::COLD_NO_CPU_FLAG, {to.id()}, {flag});
@@ -136,14 +151,19 @@ bool can_ever_migrate_live(const pb::Vm& vm, const pb::Node& from, std::uint32_t
   return level >= machines_level && vm_cold_reason(vm, from, level).code() == reason::NOTHING;
 }
 
-bool has_cpu(const pb::Node& node, const std::string& wanted) {
-  return !is_named_model(wanted) || lists(node.qemu().cpus(), wanted);
+bool has_cpu(const pb::Node& node, const std::string& wanted, std::uint32_t level) {
+  return !is_named_model(wanted) || lists(models_to_choose(node, level), wanted);
 }
 
-reason lacks_cpu(const pb::Node& node, const std::string& wanted) {
+reason lacks_cpu(const pb::Node& node, const std::string& wanted, std::uint32_t level) {
   auto out = make_reason(reason::LACKS_CPU, {}, {wanted});
-  if (!node.qemu().cpus().empty()) out.add_names(node.qemu().cpus(0));
+  if (const auto& models = models_to_choose(node, level); !models.empty()) out.add_names(models[0]);
   return out;
+}
+
+bool has_model_of(const pb::Node& node, const pb::Machine& machine, std::uint32_t level) {
+  const bool without_tsx = level >= no_tsx_level && !machine.cpu_without().empty();
+  return lists(models_of(node.qemu(), without_tsx), machine.cpu());
 }
 
 std::string missing_cpu_flag(const pb::Machine& machine, const pb::Node& node,
@@ -166,8 +186,9 @@ void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
   if (tracks_kvm && !has_kvm(home) && !had.cpu().empty() && !vm.has_emulated_cpu()) return;
   const bool has_got_kvm = tracks_kvm && has_kvm(home) && vm.has_emulated_cpu();
   if (tracks_kvm) vm.set_has_emulated_cpu(!has_kvm(home));
-  const bool keeps_cpu = wanted == host_cpu || (!has_got_kvm && lists(offer.cpus(), had.cpu()) &&
-                                                had.address_bits() <= offer.address_bits());
+  const bool keeps_cpu =
+      wanted == host_cpu || (!has_got_kvm && has_model_of(home, had, now.level) &&
+                             had.address_bits() <= offer.address_bits());
   const bool keeps_type = lists(offer.types(), had.type());
   // A VM without flags chooses again at each start, because older releases offered none.
   const bool keeps_flags =
@@ -179,7 +200,13 @@ void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
   const auto peers = peers_of(in, home, vm.spec());
   auto& machine = *vm.mutable_machine();
   if (!keeps_cpu) {
-    const auto cpus = [](const pb::QemuOffer& o) -> const auto& { return o.cpus(); };
+    const bool without_tsx = takes_out_tsx(offer, now.level);
+    const auto cpus = [&](const pb::QemuOffer& o) -> const auto& {
+      return models_of(o, without_tsx);
+    };
+    machine.clear_cpu_without();
+    if (without_tsx)
+      for (const auto feature : tsx_features) machine.add_cpu_without(std::string{feature});
     machine.set_cpu(is_named_model(wanted) ? wanted : best_common_option(peers, cpus));
     machine.set_address_bits(
         std::ranges::min(peers, {}, &pb::QemuOffer::address_bits)->address_bits());
@@ -187,9 +214,13 @@ void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
   const auto types = [](const pb::QemuOffer& o) -> const auto& { return o.types(); };
   if (!keeps_type) machine.set_type(best_common_option(peers, types));
   if (!keeps_flags) machine.clear_cpu_flags();
+  const auto is_unwanted = [&](const std::string& flag) {
+    return now.level >= no_tsx_level && is_named_model(wanted) &&
+           std::ranges::contains(cryptography_flags, flag);
+  };
   if (!keeps_flags && !machine.cpu().empty())
     for (const auto& flag : offer.cpu_flags())
-      if (machine.cpu_flags_size() < cpu_flags_max &&
+      if (machine.cpu_flags_size() < cpu_flags_max && !is_unwanted(flag) &&
           std::ranges::all_of(peers, [&](const auto* p) { return lists(p->cpu_flags(), flag); }))
         machine.add_cpu_flags(bounded(flag, limits::name_max_bytes));
   if (lacks_any_model(vm, home, now.level))
@@ -211,6 +242,10 @@ void record_started_machine(pb::Vm& vm, const pb::VmReport::One& report, std::ui
   for (const auto& flag : report.started_as().cpu_flags())
     if (has.cpu_flags_size() < cpu_flags_max)
       has.add_cpu_flags(bounded(flag, limits::name_max_bytes));
+  if (level < no_tsx_level) return;
+  for (const auto& feature : report.started_as().cpu_without())
+    if (has.cpu_without_size() < cpu_flags_max)
+      has.add_cpu_without(bounded(feature, limits::name_max_bytes));
 }
 
 bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept {

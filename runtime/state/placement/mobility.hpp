@@ -4,6 +4,7 @@
 // it next uses a missing feature. Nodes therefore register what their QEMU supports
 // (pb::QemuOffer), and a VM starts with the best CPU model and the newest machine type that all
 // compatible nodes support. Nodes are compatible if they have the same accelerator and CPU vendor.
+// On Intel, TSX is taken out of the model, because hosts turn it off by default.
 // Live migration between other nodes is never attempted.
 #pragma once
 
@@ -31,9 +32,13 @@ namespace blixard::state {
                                          std::uint32_t level);
 
 /// Returns true if the node supports pb::VmSpec.cpu. Only a named model can be unsupported.
-[[nodiscard]] bool has_cpu(const pb::Node& node, const std::string& wanted);
+[[nodiscard]] bool has_cpu(const pb::Node& node, const std::string& wanted, std::uint32_t level);
 /// Builds the LACKS_CPU reason for a node that does not support the model.
-[[nodiscard]] describe::reason lacks_cpu(const pb::Node& node, const std::string& wanted);
+[[nodiscard]] describe::reason lacks_cpu(const pb::Node& node, const std::string& wanted,
+                                         std::uint32_t level);
+/// Returns true if the node supports the machine's CPU model, less the features that are taken out.
+[[nodiscard]] bool has_model_of(const pb::Node& node, const pb::Machine& machine,
+                                std::uint32_t level);
 
 /// Returns the first of the machine's CPU flags that the node lacks, or an empty string.
 [[nodiscard]] std::string missing_cpu_flag(const pb::Machine& machine, const pb::Node& node,

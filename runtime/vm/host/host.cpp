@@ -158,7 +158,10 @@ void use_accelerator(bool kvm, qemu_info& info) {
   info.accelerator = kvm ? "kvm" : "tcg";
   info.offer = query_capabilities(info.binary, info.accelerator);
   info.offer.address_bits = kvm ? host_address_bits() : emulated_address_bits;
-  if (kvm) info.offer.vendor = vendor_in(first_cpuinfo());
+  if (!kvm) return;
+  const auto cpuinfo = first_cpuinfo();
+  info.offer.vendor = vendor_in(cpuinfo);
+  info.offer.host_features = notable_features_in(cpuinfo);
 }
 
 /// Set once, when a repeated test finds KVM. Callers may still refer to the first result.

@@ -5,9 +5,11 @@
 #include <charconv>
 #include <chrono>
 #include <functional>
+#include <iterator>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <sstream>
 #include <utility>
@@ -21,8 +23,8 @@ namespace blixard::vm {
 namespace {
 
 /// CPU models, best first. Each name includes its version, because an unversioned name means
-/// different models on microvm and q35. Versions without TSX (which microcode updates remove) and
-/// with Spectre mitigations are preferred. An AMD host also supports some Intel models, but never
+/// different models on microvm and q35. Versions with Spectre mitigations are preferred, and so are
+/// those without TSX, where there are any. An AMD host also supports some Intel models, but never
 /// the reverse.
 constexpr auto cpu_ladder = std::to_array<std::string_view>({"EPYC-Turin-v1",
                                                              "EPYC-Genoa-v1",
@@ -33,10 +35,16 @@ constexpr auto cpu_ladder = std::to_array<std::string_view>({"EPYC-Turin-v1",
                                                              "EPYC-v3",
                                                              "EPYC-v2",
                                                              "EPYC-v1",
+                                                             "GraniteRapids-v2",
                                                              "GraniteRapids-v1",
+                                                             "SapphireRapids-v3",
                                                              "SapphireRapids-v2",
+                                                             "SapphireRapids-v1",
+                                                             "SierraForest-v2",
+                                                             "SierraForest-v1",
                                                              "Icelake-Server-v6",
                                                              "Icelake-Server-v3",
+                                                             "Cooperlake-v2",
                                                              "Cascadelake-Server-v5",
                                                              "Cascadelake-Server-v3",
                                                              "Skylake-Server-v5",
@@ -57,7 +65,19 @@ constexpr auto cpu_ladder = std::to_array<std::string_view>({"EPYC-Turin-v1",
 /// and then on AMD. They depend on the host's microcode, so most named models lack them.
 constexpr auto mitigation_flags =
     std::to_array<const char*>({"spec-ctrl", "stibp", "ssbd", "md-clear", "ibpb", "ibrs",
-                                "amd-stibp", "amd-ssbd", "virt-ssbd"});
+                                "amd-stibp", "amd-ssbd", "virt-ssbd", "auto-ibrs"});
+/// These tell a guest which slow mitigations it can do without. KVM also offers some on AMD, where
+/// Windows then fails to boot.
+constexpr auto intel_mitigation_flags =
+    std::to_array<const char*>({"arch-capabilities", "rdctl-no", "ibrs-all", "skip-l1dfl-vmentry",
+                                "mds-no", "pschange-mc-no", "sbdr-ssdp-no", "fbsdp-no", "psdp-no",
+                                "pbrsb-no", "gds-no", "rfds-no", "bhi-ctrl", "bhi-no", "its-no"});
+
+constexpr auto notable_features = std::to_array<std::string_view>(
+    {"aes",     "pclmulqdq",   "sha_ni",      "vaes",         "vpclmulqdq", "gfni",
+     "avx",     "avx2",        "fma",         "bmi2",         "adx",        "avx_vnni",
+     "avx512f", "avx512_vnni", "avx512_bf16", "avx512_fp16",  "amx_tile",   "erms",
+     "fsrm",    "pcid",        "invpcid",     "ibrs_enhanced"});
 
 constexpr std::string_view q35_prefix = "pc-q35-";
 constexpr std::size_t types_max = 24;  // eight years of QEMU releases
@@ -86,6 +106,17 @@ bool is_offered(const std::vector<std::string>& names, const std::string& name) 
   return std::ranges::find(names, name) != names.end();
 }
 
+bool is_tsx_feature(const nlohmann::json& name) {
+  return name.is_string() && std::ranges::contains(tsx_features, name.get<std::string>());
+}
+
+/// Returns the options of -cpu that turn the features off.
+std::string options_without(const auto& features) {
+  std::string out;
+  for (const auto& feature : features) out += ",-" + escape_option(std::string{feature});
+  return out;
+}
+
 /// QEMU lists the features that a model needs with one vCPU. With several, QEMU 10 also needs
 /// `cmp-legacy` from an AMD host, which a nested host may lack.
 bool lacks_features_for_two_vcpus(const std::string& binary, const std::string& model) {
@@ -95,6 +126,14 @@ bool lacks_features_for_two_vcpus(const std::string& binary, const std::string& 
              {.input = R"({"execute": "qmp_capabilities"} {"execute": "quit"})",
               .limit = std::chrono::seconds{30}})
              .output.find("doesn't support requested features") != std::string::npos;
+}
+
+/// Returns the words after the colon of the first line of /proc/cpuinfo that has the key.
+std::vector<std::string> words_in(std::string_view cpuinfo, std::string_view key) {
+  const auto at = cpuinfo.find(':', cpuinfo.find(key));
+  if (at == std::string_view::npos) return {};
+  std::istringstream line{std::string{cpuinfo.substr(at + 1, cpuinfo.find('\n', at) - at)}};
+  return {std::istream_iterator<std::string>{line}, {}};
 }
 
 /// Returns the argument after `option`, or an empty string if the option is absent.
@@ -107,28 +146,43 @@ std::string_view value_of_option(const std::vector<std::string>& argv, std::stri
 
 qemu_capabilities parse_capabilities(std::string_view answers) {
   std::set<std::string, std::less<>> whole;
+  std::set<std::string, std::less<>> whole_without_tsx;
+  bool is_intel = false;
   std::map<std::pair<unsigned, unsigned>, std::string, std::greater<>> types;
   qemu_capabilities out;
   std::istringstream lines{std::string{answers}};
   for (std::string line; std::getline(lines, line);) {
     const auto answer = nlohmann::json::parse(line, nullptr, false);
-    for (const char* flag : mitigation_flags) {
-      const nlohmann::json::json_pointer at{std::string{"/return/model/props/"} + flag};
-      if (answer.contains(at) && answer.at(at) == true) out.cpu_flags.emplace_back(flag);
+    if (const nlohmann::json::json_pointer at{"/return/model/props"}; answer.contains(at)) {
+      const auto has = [&](std::string_view flag) {
+        return answer.at(at).contains(flag) && answer.at(at).at(flag) == true;
+      };
+      const auto add_present = [&](const auto& flags) {
+        for (const auto flag : flags)
+          if (has(flag)) out.cpu_flags.emplace_back(flag);
+      };
+      is_intel = !has("sse4a");  // every AMD processor since 2007 has it, and none of Intel's
+      add_present(mitigation_flags);
+      if (is_intel) add_present(intel_mitigation_flags);
+      add_present(cryptography_flags);
     }
     if (!answer.contains("return") || !answer["return"].is_array()) continue;
     for (const auto& item : answer["return"]) {
       if (!item.contains("name") || !item["name"].is_string()) continue;
       const auto name = item["name"].get<std::string>();
-      if (item.contains("unavailable-features") && item["unavailable-features"].empty())
-        whole.insert(name);
+      if (const auto lacking = item.find("unavailable-features"); lacking != item.end()) {
+        if (lacking->empty()) whole.insert(name);
+        if (std::ranges::all_of(*lacking, is_tsx_feature)) whole_without_tsx.insert(name);
+      }
       if (const auto version = q35_version(name)) types.emplace(*version, name);
     }
   }
   out.has_queue_reset = !types.empty() && types.begin()->first >= std::pair{7U, 2U};
   out.has_safe_io_threads = !types.empty() && types.begin()->first >= std::pair{9U, 0U};
-  for (const auto model : cpu_ladder)
+  for (const auto model : cpu_ladder) {
     if (whole.contains(model)) out.cpus.emplace_back(model);
+    if (is_intel && whole_without_tsx.contains(model)) out.cpus_without_tsx.emplace_back(model);
+  }
   for (const auto& each : types)
     if (out.types.size() < types_max) out.types.push_back(each.second);
   return out;
@@ -149,32 +203,39 @@ qemu_capabilities query_capabilities(const std::string& binary, const std::strin
                                       "-no-user-config", "-display", "none", "-qmp", "stdio"},
                                      {.input = commands, .limit = std::chrono::seconds{30}})
                              .output);
-  while (accelerator == "kvm" && !out.cpus.empty() &&
-         lacks_features_for_two_vcpus(binary, out.cpus.front()))
-    out.cpus.erase(out.cpus.begin());
+  if (accelerator != "kvm") return out;
+  const auto drop_failing = [&](std::vector<std::string>& models, const std::string& options) {
+    while (!models.empty() && lacks_features_for_two_vcpus(binary, models.front() + options))
+      models.erase(models.begin());
+  };
+  drop_failing(out.cpus, {});
+  drop_failing(out.cpus_without_tsx, options_without(tsx_features));
   return out;
 }
 
 std::string vendor_in(std::string_view cpuinfo) {
-  const auto at = cpuinfo.find("vendor_id");
-  if (at == std::string_view::npos) return {};
-  std::istringstream words{std::string{cpuinfo.substr(at, cpuinfo.find('\n', at) - at)}};
-  std::string key;
-  std::string colon;
-  std::string vendor;
-  words >> key >> colon >> vendor;
-  return vendor;
+  const auto words = words_in(cpuinfo, "vendor_id");
+  return words.empty() ? std::string{} : words.front();
+}
+
+std::vector<std::string> notable_features_in(std::string_view cpuinfo) {
+  auto out = words_in(cpuinfo, "\nflags");
+  std::erase_if(out,
+                [](const auto& flag) { return !std::ranges::contains(notable_features, flag); });
+  return out;
 }
 
 unsigned choose_machine(const pb::Vm& vm, const qemu_capabilities& offer, qemu_request& r) {
   const auto& machine = vm.machine();
   if (!is_microvm(r) && is_offered(offer.types, machine.type())) r.machine = machine.type();
   const bool is_named = !machine.cpu().empty() && machine.cpu() == vm.spec().cpu();
-  const bool is_supported = is_named || is_offered(offer.cpus, machine.cpu());
+  const auto& models = machine.cpu_without().empty() ? offer.cpus : offer.cpus_without_tsx;
+  const bool is_supported = is_named || is_offered(models, machine.cpu());
   if (!is_supported && (machine.cpu().empty() || offer.cpus.empty())) return offer.address_bits;
   const auto bits = std::min(machine.address_bits(), offer.address_bits);
   // Without `enforce`, QEMU would silently drop features that the host lacks.
   r.cpu = escape_option(is_supported ? machine.cpu() : offer.cpus.front()) + ",enforce";
+  if (is_supported) r.cpu += options_without(machine.cpu_without());
   for (const auto& flag : machine.cpu_flags())
     if (is_offered(offer.cpu_flags, flag)) r.cpu += ",+" + flag;
   if (r.accelerator == "tcg") r.cpu += when_emulated;
@@ -194,8 +255,11 @@ pb::Machine machine_in(const std::vector<std::string>& argv) {
   std::from_chars(cpu.data() + at + bits_option.size(), cpu.data() + cpu.size(), bits);
   out.set_cpu(std::string{cpu.substr(0, cpu.find(','))});
   out.set_address_bits(bits);
-  for (const char* flag : mitigation_flags)
-    if (cpu.find(std::string{",+"} + flag + ",") != std::string_view::npos) out.add_cpu_flags(flag);
+  for (const auto part : std::views::split(cpu, ',')) {
+    const std::string_view option{part};
+    if (option.starts_with('+')) out.add_cpu_flags(std::string{option.substr(1)});
+    if (option.starts_with('-')) out.add_cpu_without(std::string{option.substr(1)});
+  }
   return out;
 }
 

@@ -25,6 +25,10 @@ struct qemu_capabilities {
   /// True from QEMU 9.0 on. Earlier versions lock an I/O thread wrongly during block jobs, and 7.2
   /// was seen to abort in a snapshot.
   bool has_safe_io_threads = false;
+  /// The models that are supported once `tsx_features` are taken out, best first. Only Intel hosts
+  /// with KVM have any.
+  std::vector<std::string> cpus_without_tsx;
+  std::vector<std::string> host_features;  // see notable_features_in(); set only under KVM
 };
 
 /// Queries a QEMU that has no machine. Under KVM, also drops the best models until one starts with
@@ -35,6 +39,8 @@ struct qemu_capabilities {
 [[nodiscard]] qemu_capabilities parse_capabilities(std::string_view answers);
 /// Returns the vendor in /proc/cpuinfo, such as "AuthenticAMD". Pure.
 [[nodiscard]] std::string vendor_in(std::string_view cpuinfo);
+/// Returns those flags in /proc/cpuinfo that make common work markedly faster. Pure.
+[[nodiscard]] std::vector<std::string> notable_features_in(std::string_view cpuinfo);
 
 /// Sets the CPU model and machine type that the cluster has chosen for the VM. A choice that this
 /// host does not support falls back to the host's best. The exception is a CPU model that the

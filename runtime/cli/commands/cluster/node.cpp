@@ -150,7 +150,7 @@ std::string host_text(const pb::Node& n) {
 
 std::string cpus_text(const pb::QemuOffer& qemu) {
   std::string out;
-  for (const auto& model : qemu.cpus()) out += (out.empty() ? "" : ", ") + printable(model);
+  for (const auto& model : cpu_models_of(qemu)) out += (out.empty() ? "" : ", ") + printable(model);
   return out;
 }
 

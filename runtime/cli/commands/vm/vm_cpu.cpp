@@ -45,6 +45,7 @@ std::string cpu_text(const pb::Vm& vm) {
   if (is_cpu_undecided(vm)) return requested_cpu(vm);
   const auto& has = machine_of(vm);
   auto out = printable(model_in(has));
+  if (!has.cpu_without().empty()) out += " without TSX";
   for (const auto& flag : has.cpu_flags()) out += " +" + printable(flag);
   if (!has.type().empty()) out += ", machine " + printable(has.type());
   if (requested_cpu(vm) == host_cpu && has.cpu().empty())
@@ -68,15 +69,20 @@ std::string next_cpu_text(const pb::Vm& vm) {
          printable(model_in(vm.started_as()));
 }
 
+const google::protobuf::RepeatedPtrField<std::string>& cpu_models_of(const pb::QemuOffer& qemu) {
+  return qemu.cpus_without_tsx().empty() ? qemu.cpus() : qemu.cpus_without_tsx();
+}
+
 json qemu_json(const pb::Node& node) {
   if (!node.has_qemu()) return nullptr;
   const auto& has = node.qemu();
+  const auto& models = cpu_models_of(has);
   return {{"version", has.version()},
           {"firmware", firmware_ids(has)},
           {"tpm", has.swtpm()},
           {"confined", has.confines()},
           {"unconfined_reason", has.why_unconfined()},
-          {"cpus", json(std::vector(has.cpus().begin(), has.cpus().end()))},
+          {"cpus", json(std::vector(models.begin(), models.end()))},
           {"machines", json(std::vector(has.types().begin(), has.types().end()))}};
 }
 

@@ -18,6 +18,9 @@ namespace blixard::cli {
 /// Returns text such as "CPU Haswell-v4 instead of host". Empty if the model does not change at the
 /// next start.
 [[nodiscard]] std::string next_cpu_text(const pb::Vm& vm);
+/// Returns the CPU models that a new VM can get on the node, best first.
+[[nodiscard]] const google::protobuf::RepeatedPtrField<std::string>& cpu_models_of(
+    const pb::QemuOffer& qemu);
 /// Returns null if the node has no QEMU or does not report QEMU's capabilities.
 [[nodiscard]] json qemu_json(const pb::Node& node);
 

@@ -466,14 +466,16 @@ bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& a
       next.spec().backend() == pb::BACKEND_PROCESS)
     return true;
   if (const auto node = vms_and_nodes.node(node_id{next.node()});
-      node && !has_cpu(*node, next.spec().cpu())) {
+      node && !has_cpu(*node, next.spec().cpu(), now().level)) {
     const auto id = std::to_string(node->id());
     refuse(answer, errc::unplaceable,
-           "node " + id + " " + describe::sentence_for(lacks_cpu(*node, next.spec().cpu())),
+           "node " + id + " " +
+               describe::sentence_for(lacks_cpu(*node, next.spec().cpu(), now().level)),
            "`node show " + id + "` lists its CPU models");
     return false;
   }
   next.mutable_machine()->clear_cpu();
+  next.mutable_machine()->clear_cpu_without();
   next.mutable_machine()->clear_address_bits();
   fit_machine(vms_and_nodes.inventory(), next, now());
   return true;

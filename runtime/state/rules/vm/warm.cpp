@@ -127,9 +127,6 @@ reason warm_spec_mismatch(const pb::Vm& vm, const pb::SavedMemory& memory, bool 
 /// Returns why the node cannot resume the saved memory, or an empty reason if it can.
 reason warm_node_mismatch(const pb::Node& node, const pb::SavedMemory& memory,
                           std::uint32_t level) {
-  const auto contains_name = [](const auto& names, const std::string& name) {
-    return std::ranges::find(names, name) != names.end();
-  };
   const auto other = [&](std::string_view what, std::string_view saved, std::string_view here) {
     return make_reason(reason::WARM_HOST_DIFFERS, {node.id()}, {what, saved, here});
   };
@@ -139,13 +136,13 @@ reason warm_node_mismatch(const pb::Node& node, const pb::SavedMemory& memory,
     return other("accelerator", memory.accelerator(), node.accelerator());
   if (!memory.qemu().empty() && offer.version() != memory.qemu())
     return other("QEMU", memory.qemu(), offer.version());
-  if (!machine.cpu().empty() && (!contains_name(offer.cpus(), machine.cpu()) ||
-                                 offer.address_bits() < machine.address_bits()))
+  if (!machine.cpu().empty() &&
+      (!has_model_of(node, machine, level) || offer.address_bits() < machine.address_bits()))
     return other("processor", machine.cpu(), {});
   if (const auto flag = missing_cpu_flag(machine, node, level); !flag.empty())
     return other("CPU flag", flag, {});
   const bool has_version = !machine.type().empty() && machine.type() != microvm_type;
-  if (has_version && !contains_name(offer.types(), machine.type()))
+  if (has_version && !std::ranges::contains(offer.types(), machine.type()))
     return other("machine", machine.type(), {});
   return {};
 }
@@ -319,6 +316,7 @@ bool plan_warm_start(const command_context& w, pb::Vm& vm, const pb::Image& imag
   if (vm.has_machine()) {
     auto& machine = *vm.mutable_machine();
     machine.set_cpu(memory.machine().cpu());
+    if (w.level() >= no_tsx_level) *machine.mutable_cpu_without() = memory.machine().cpu_without();
     machine.set_address_bits(memory.machine().address_bits());
     if (memory.machine().type() != microvm_type) machine.set_type(memory.machine().type());
   }

@@ -34,6 +34,8 @@ TEST(qemu_capabilities, list_fully_supported_known_cpu_models_and_sorted_q35_ver
   EXPECT_THAT(offer.types, ElementsAre("pc-q35-10.0", "pc-q35-9.2"));
   EXPECT_EQ(vendor_in("processor\t: 0\nvendor_id\t: AuthenticAMD\ncpu family\t: 25\n"),
             "AuthenticAMD");
+  EXPECT_THAT(notable_features_in("fpu\t: yes\nflags\t\t: fpu avx2 sha_ni\nvmx flags\t: vaes\n"),
+              ElementsAre("avx2", "sha_ni"));
 }
 
 TEST(qemu_capabilities, of_a_real_qemu_include_a_cpu_model_and_a_machine_type) {
