@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "runtime/backups/archive/manifest.hpp"
+#include "runtime/backups/targets/restic_cache.hpp"
 #include "runtime/backups/targets/store.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/images/jobs.hpp"
@@ -98,7 +99,8 @@ class jobs::backup_restorer {
     return {target_,
             backup_.store().path(),
             {.should_continue = [progress] { return progress(0); },
-             .temporary_directory = all_.files_.directory()}};
+             .temporary_directory = all_.files_.directory(),
+             .cache = &cache_}};
   }
   [[nodiscard]] bool should_continue() const { return all_.should_continue(job_); }
   [[nodiscard]] std::uint64_t task() const { return job_.task.status().id; }
@@ -134,6 +136,7 @@ class jobs::backup_restorer {
   job& job_;
   const pb::BackupFetch& wanted_;
   const std::string tenant_;
+  mutable backups::restic_cache cache_{all_.files_.data_dir()};
   backup_target target_;
   pb::StoredBackup backup_;
   pb::StoreReport choice_;  // of the client's listing, if this node has just answered that

@@ -19,6 +19,7 @@
 #include "messages/proto.hpp"
 #include "messages/unique_fd.hpp"
 #include "messages/uuid.hpp"
+#include "runtime/backups/targets/restic_cache.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -151,6 +152,7 @@ checked image_store::start(cluster_id cluster) {
   store_.clear_unfinished([uploads = jobs::upload_prefix()](std::string_view name) {
     return name.starts_with(uploads) || name.starts_with(store::unpacked_prefix());
   });
+  backups::restic_cache::remove_all(store_.data_dir());
   (void)store_.restore_links();
   owned_ = store_.owned_by(cluster.value());
   if (owned_.empty()) (void)store_.save_owned(cluster.value(), {});  // store::place() appends to it

@@ -3,8 +3,9 @@
 //   check a share of the last copy ─► newest backup ─► reflink that copy ─► for each batch of
 //   layers: restic restore, write the differences ─► sync ─► the run's result adds the copy
 //
-// `restic dump` would need no temporary files, but takes one call, and one download of the
-// repository's index, for each layer. Whatever a failed run leaves is unlisted, and is deleted.
+// `restic dump` would need no temporary files, but takes one call, which loads the whole
+// index of the repository, for each layer. Whatever a failed run leaves is unlisted, and is
+// deleted.
 #include <unistd.h>
 
 #include <algorithm>
@@ -18,6 +19,7 @@
 #include "messages/domain/standby.hpp"
 #include "runtime/backups/layers/copy_files.hpp"
 #include "runtime/backups/targets/follow.hpp"
+#include "runtime/backups/targets/restic_cache.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
@@ -50,7 +52,10 @@ struct local_copy {
 class copy_refresh : follow_context {
  public:
   explicit copy_refresh(const follow_context& c)
-      : follow_context(c), row_(work.followed.at(0)), from_(target, row_.store(), watched()) {}
+      : follow_context(c),
+        row_(work.followed.at(0)),
+        cache_(here.data_dir),
+        from_(target, row_.store(), watched()) {}
 
   store::done run() {
     find_local_copies();
@@ -74,6 +79,7 @@ class copy_refresh : follow_context {
   [[nodiscard]] restic_options watched() {
     auto out = options;
     out.should_continue = [this] { return should_continue(); };
+    out.cache = &cache_;
     return out;
   }
 
@@ -290,6 +296,7 @@ class copy_refresh : follow_context {
   }
 
   const pb::Cover& row_;
+  restic_cache cache_;
   const store from_;
   std::vector<local_copy> local_;                           // oldest first
   std::map<std::string, std::set<std::uint32_t>> damaged_;  // the last one's pieces, by disk

@@ -18,6 +18,7 @@
 #include <utility>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/backups/targets/restic_cache.hpp"
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/log.hpp"
@@ -35,6 +36,7 @@ constexpr int poll_interval_ms = 100;
 constexpr std::size_t errors_max_bytes = 64 * std::size_t{1024};  // later output is discarded
 constexpr int pipe_bytes = 1 << 20;                               // a chunk of a file
 constexpr auto feed_interval = 250ms;
+constexpr auto measure_interval = 1s;
 constexpr auto cleanup_timeout = 3s;
 /// A process that waits for an unreachable NFS server may survive even SIGKILL.
 constexpr auto kill_timeout = 5s;
@@ -97,8 +99,11 @@ std::vector<std::string> watchdog_before(const restic_options& options) {
 
 std::vector<std::string> arguments(const backup_target& t, const std::string& path,
                                    const restic_call& call, const restic_options& options) {
-  std::vector<std::string> all{find_program("restic"), "--no-cache",      "--repo",
-                               repository_of(t, path), "--password-file", path_of(passphrase)};
+  const auto cache =
+      call.cache != nullptr ? "--cache-dir=" + call.cache->directory() : "--no-cache";
+  std::vector<std::string> all{
+      find_program("restic"), cache, "--repo", repository_of(t, path), "--password-file",
+      path_of(passphrase)};
   const auto add = [&all](const char* flag, const std::string& value) {
     all.insert(all.end(), {flag, value});
   };
@@ -273,9 +278,19 @@ class child {
     return diagnosis{problem::other, "its output is larger than expected"};
   }
 
+  void measure_files() {
+    if (steady::now() - last_measured_ < measure_interval) return;
+    const std::array now{call_.cache != nullptr ? call_.cache->measure() : directory_state{},
+                         directory_state::of(call_.output_directory)};
+    last_measured_ = steady::now();
+    if (std::exchange(files_, now) != now) last_progress_ = last_measured_;
+  }
+
   std::optional<diagnosis> reason_to_stop() {
     if (options_.should_continue && !options_.should_continue()) return diagnosis{problem::stopped};
     if (const auto why = check_output()) return why;
+    measure_files();
+    if (call_.cache != nullptr && !call_.cache->is_usable()) return diagnosis{problem::full};
     const auto found = diagnose(errors_);
     if (is_final(found.cause) || found.is_lasting) return found;
     if (steady::now() - last_progress_ < call_.timeout) return std::nullopt;
@@ -308,6 +323,8 @@ class child {
   std::string bar_;
   std::uint64_t done_ = 0;
   steady::time_point last_progress_ = steady::now();
+  std::array<directory_state, 2> files_;  // the cache and the output directory
+  steady::time_point last_measured_ = steady::now();
   steady::time_point last_fed_ = steady::now();
 };
 
@@ -384,6 +401,10 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
                 options};
   const auto began_ms = monotonic_ms();
   auto result = running.wait();
+  if (call.cache != nullptr) {
+    call.cache->measure();
+    if (!call.cache->is_usable()) call.cache->remove();
+  }
   logger{}.debug("ran restic " + call.words.at(0) + (result ? ": success" : ": failure") +
                  " after " + std::to_string(monotonic_ms() - began_ms) + " ms");
   if (!result) return fail(result.error());

@@ -23,6 +23,8 @@
 
 namespace blixard::backups {
 
+class restic_cache;
+
 struct restic_options {
   /// Polled ten times a second; restic is killed immediately if it returns false. Optional.
   std::function<bool()> should_continue = {};
@@ -33,6 +35,8 @@ struct restic_options {
   std::function<std::chrono::milliseconds()> lease_left = {};
   /// Where restic assembles the files that it uploads. The host's /tmp may be small, or in memory.
   std::string temporary_directory = {};
+  /// For the reads of backups (store.hpp). Optional.
+  restic_cache* cache = nullptr;
 };
 
 struct restic_call {
@@ -47,6 +51,10 @@ struct restic_call {
   unsigned cpus = 1;
   /// If set, it is told whether a successful call has left out a snapshot that it could not read.
   bool* has_omitted = nullptr;
+  /// If it outgrows its room, it is removed, and the call fails as if the target were full.
+  restic_cache* cache = nullptr;
+  /// A write below it counts as progress, which `restore` does not show before restic 0.16.
+  std::string output_directory = {};
 };
 
 /// Returns the CPUs for storing a backup: half of the host's, but at least two. The upper limit

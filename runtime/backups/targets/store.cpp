@@ -13,6 +13,7 @@
 #include <thread>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/backups/targets/restic_cache.hpp"
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -222,21 +223,27 @@ tl::expected<std::vector<std::string>, failure> store::index_files() const {
 
 /// A prune replaces the index files before it deletes any data. A failure is therefore the backup's
 /// fault only if those files were the same before and after it. `sink` gets each byte once.
+/// The cache may be full or damaged itself, so only the first attempt uses it.
 store::done store::read_despite_prunes(const pb::StoredBackup& backup, const byte_sink& sink,
-                                       const std::function<done(const byte_sink&)>& read) const {
+                                       const read_fn& read) const {
   std::uint64_t passed = 0;
-  const auto resume = [&] {
-    return read([&, known = passed](std::string_view bytes) mutable {
+  const auto resume = [&](restic_cache* cache) {
+    const auto pass_on = [&, known = passed](std::string_view bytes) mutable {
       const auto skipped = std::min<std::uint64_t>(known, bytes.size());
       known -= skipped;
       bytes.remove_prefix(skipped);
       passed += bytes.size();
       return sink(bytes);
-    });
+    };
+    return read(pass_on, cache);
   };
   std::optional<std::vector<std::string>> index;
   for (int repeats = 0; repeats <= repeated_reads_max; ++repeats) {
-    auto result = resume();
+    const bool uses_cache =
+        repeats == 0 && options_.cache != nullptr && options_.cache->is_usable();
+    auto result = resume(uses_cache ? options_.cache : nullptr);
+    if (!result && uses_cache && options_.cache->may_have_caused(result.error()))
+      result = resume(nullptr);
     if (result || !blames_backup(result.error())) return result;
     auto now = index_files();
     if (!now) return tl::unexpected(now.error());
@@ -256,7 +263,7 @@ store::done store::read_despite_prunes(const pb::StoredBackup& backup, const byt
 /// which restic must read all snapshots.
 store::done store::stream(const pb::StoredBackup& backup, const std::string& path,
                           const byte_sink& sink, std::uint64_t max_bytes) const {
-  return read_despite_prunes(backup, sink, [&](const byte_sink& take) {
+  return read_despite_prunes(backup, sink, [&](const byte_sink& take, restic_cache* cache) {
     bool has_begun = false;
     const auto dump_of = [&](std::vector<std::string> words) {
       words.insert(words.begin(), {"dump", "--no-lock"});
@@ -269,7 +276,8 @@ store::done store::stream(const pb::StoredBackup& backup, const std::string& pat
                         {.words = std::move(words),
                          .timeout = long_timeout,
                          .sink = pass_on,
-                         .output_max_bytes = max_bytes},
+                         .output_max_bytes = max_bytes,
+                         .cache = cache},
                         options_)
           .map([](const std::string&) {});
     };
@@ -317,15 +325,17 @@ store::done store::check_files(const pb::StoredBackup& backup,
     }
     return is_valid = is_valid && line.size() < limits::MiB;
   };
-  const auto listed = read_despite_prunes(backup, take, [&](const byte_sink& sink) {
-    return run_restic(target_, path_,
-                      {.words = {"ls", "--json", "--no-lock", backup.id()},
-                       .timeout = long_timeout,
-                       .sink = sink,
-                       .output_max_bytes = 4 * limits::GiB},
-                      options_)
-        .map([](const std::string&) {});
-  });
+  const auto listed =
+      read_despite_prunes(backup, take, [&](const byte_sink& sink, restic_cache* cache) {
+        return run_restic(target_, path_,
+                          {.words = {"ls", "--json", "--no-lock", backup.id()},
+                           .timeout = long_timeout,
+                           .sink = sink,
+                           .output_max_bytes = 4 * limits::GiB,
+                           .cache = cache},
+                          options_)
+            .map([](const std::string&) {});
+      });
   if (is_valid && !listed) return tl::unexpected(listed.error());
   if (is_valid && found.size() == files.size()) return {};
   return tl::unexpected(failure{
@@ -338,7 +348,9 @@ store::done store::extract(const pb::StoredBackup& backup, const std::vector<std
   restic_call call{{"restore", "--no-lock", "--verify", "--target", to, backup.id()}, long_timeout};
   call.cpus = cpus_for_backup(std::thread::hardware_concurrency());
   for (const auto& file : files) call.words.push_back("--include=/" + file);
-  return read_despite_prunes(backup, {}, [&](const byte_sink&) {
+  call.output_directory = to;
+  return read_despite_prunes(backup, {}, [&](const byte_sink&, restic_cache* cache) {
+    call.cache = cache;
     return run_restic(target_, path_, call, options_).map([](const std::string&) {});
   });
 }

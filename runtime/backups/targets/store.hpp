@@ -149,8 +149,9 @@ class store {
 
  private:
   [[nodiscard]] tl::expected<std::vector<std::string>, failure> index_files() const;
+  using read_fn = std::function<done(const byte_sink&, restic_cache*)>;
   [[nodiscard]] done read_despite_prunes(const pb::StoredBackup& backup, const byte_sink& sink,
-                                         const std::function<done(const byte_sink&)>& read) const;
+                                         const read_fn& read) const;
   [[nodiscard]] tl::expected<std::string, failure> write(const restic_call& call) const;
   [[nodiscard]] done change(const restic_call& call) const;
   [[nodiscard]] failure parse_failure() const;

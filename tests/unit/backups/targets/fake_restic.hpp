@@ -56,7 +56,7 @@ class runs : public testing::Test {
   /// They take precedence over the default branches, which simulate a healthy repository.
   void restic(const std::string& cases) const {
     const auto script = "#!/bin/sh\ncd " + directory.path() + R"(
-store=${3##*/}; store=${store#0000000000000000}; shift 5
+cache=${1#--cache-dir=}; store=${3##*/}; store=${store#0000000000000000}; shift 5
 fail() { echo "Fatal: $1" >&2; exit ${2:-1}; }
 hang() { echo $$ >>pids; exec sleep 600; }
 echo "$store $*" >>calls
