@@ -88,6 +88,18 @@ function(blixard_subdirectories)
   endforeach()
 endfunction()
 
+# blixard_embed(NAME FUNCTION=FILE...): makes the library blixard_NAME. Its functions, which the directory's embedded.hpp
+# declares in the namespace NAME, return the bytes of those files.
+function(blixard_embed name)
+  list(TRANSFORM ARGN REPLACE "^[^=]+=" "" OUTPUT_VARIABLE files)
+  file(RELATIVE_PATH header ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/embedded.hpp)
+  set(script ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/embed.cmake)
+  add_custom_command(OUTPUT embedded.cpp
+    COMMAND ${CMAKE_COMMAND} -DOUTPUT=embedded.cpp -DHEADER=${header} -DNAMESPACE=${name} "-DFILES=${ARGN}" -P ${script}
+    DEPENDS ${script} ${files} VERBATIM)
+  add_library(blixard_${name} STATIC ${CMAKE_CURRENT_BINARY_DIR}/embedded.cpp)
+endfunction()
+
 # CMake's default options pass absolute paths that ccache cannot rewrite, so every checkout would compile everything.
 if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   set(CMAKE_CXX_COMPILE_OPTIONS_CREATE_PCH -Xclang -emit-pch -Xclang -include -Xclang cmake_pch.hxx -x c++-header)

@@ -12,8 +12,4 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
 else()
   add_custom_command(OUTPUT clone_tool COMMAND ${CMAKE_COMMAND} -E touch clone_tool VERBATIM)
 endif()
-add_custom_command(OUTPUT embedded.cpp
-  COMMAND ${CMAKE_COMMAND} -DOUTPUT=embedded.cpp -Dprogram=clone_tool -Dscript=${CMAKE_CURRENT_SOURCE_DIR}/renew.sh
-    -P ${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake
-  DEPENDS embed.cmake ${CMAKE_CURRENT_BINARY_DIR}/clone_tool renew.sh VERBATIM)
-add_library(blixard_clone_tool STATIC ${CMAKE_CURRENT_BINARY_DIR}/embedded.cpp)
+blixard_embed(clone_tool program=${CMAKE_CURRENT_BINARY_DIR}/clone_tool script=${CMAKE_CURRENT_SOURCE_DIR}/renew.sh)
