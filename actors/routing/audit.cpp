@@ -50,7 +50,7 @@ bool describe_read(const pb::Query& q, pb::Event& note) {
                        file.read_bytes() != 0 ? pb::Why::READ_IN_GUEST : pb::Why::WROTE_IN_GUEST,
                        file.path(), note);
   if (const auto& read = q.backup_read(); q.has_backup_read()) {
-    if (read.names() != 0 || read.offset() != 0) return false;
+    if (read.names() != 0 || read.only_checks() || read.offset() != 0) return false;
     set_vm_note(read, pb::Why::READ_IN_BACKUP, {}, note);
     const auto path = archive::escaped_name(archive::path_in_backup(read.path()).value_or(""));
     note.mutable_why()->add_names(describe::bounded(path, noted_path_max_bytes));

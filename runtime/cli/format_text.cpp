@@ -179,8 +179,9 @@ std::string result_text(const command_result& r, const invocation& inv, std::siz
   if (r.each) return each_text(*r.each, inv) + r.footer;
   if (r.answer && r.answer->has_migration())
     return migration_preview_text(r.answer->migration(), inv);
-  const bool has_report = r.answer && (r.answer->has_import_report() || r.answer->has_selftest() ||
-                                       r.answer->has_status() || r.answer->has_plan());
+  const bool has_report =
+      r.answer && (r.answer->has_import_report() || r.answer->has_selftest() ||
+                   r.answer->has_status() || r.answer->has_plan() || r.answer->has_backup_files());
   if (!r.ok() && !has_report) return {};
   if (is_dry_run(r, inv)) return dry_run_text(r, inv);
   if (r.disks) return disks_text(*r.disks, inv, columns);

@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
+#include <string_view>
 #include <utility>
 
 #include "messages/limits.hpp"
@@ -18,12 +19,15 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/disks/io/nbd.hpp"
 #include "runtime/guard/process/child.hpp"
+#include "runtime/images/ntfs_plugin/embedded.hpp"
 #include "runtime/vm/host/host.hpp"
 
 namespace blixard::images {
 namespace {
 
 constexpr std::uint64_t browser_memory_mib = 512;
+/// How the file `recipe` begins if the guest speaks this node's protocol (scripts/guest).
+constexpr std::string_view browser_protocol = "protocol-2 ";
 constexpr int pump_wait_ms = 20;
 constexpr std::size_t console_tail_bytes = 300;
 constexpr std::chrono::minutes client_silence_max{1};
@@ -44,7 +48,8 @@ std::uint64_t available_memory_mib() {
 std::vector<std::string> browser_argv(const std::vector<browser_vm::disk>& disks,
                                       std::size_t ports) {
   const auto& qemu = vm::detect_qemu();
-  std::string append = "console=ttyS0 quiet panic=-1 no_timer_check --";
+  std::string append = "console=ttyS0 quiet panic=-1 no_timer_check plugin_bytes=" +
+                       std::to_string(ntfs_plugin::library().size()) + " --";
   for (const auto& disk : disks) append += " " + disk.name;
   // clang-format off
   std::vector<std::string> out{
@@ -77,9 +82,11 @@ checked browser_vm::check_host() {
   };
   if (const auto& qemu = vm::detect_qemu(); qemu.binary.empty())
     return unable(qemu.why, "connect to another node");
-  if (::access(browser_file("recipe").c_str(), F_OK) != 0)
-    return unable(browser_file("initrd.img") + " is missing",
-                  "`blixard guest` builds it; with the package, restart blixard-guest.service");
+  if (const auto recipe = read_file(browser_file("recipe"));
+      !recipe || !recipe->starts_with(browser_protocol))
+    return unable(
+        browser_file("initrd.img") + (recipe ? " is from another release" : " is missing"),
+        "`blixard guest` builds it; with the package, restart blixard-guest.service");
   if (available_memory_mib() < 2 * browser_memory_mib)
     return unable("it has less than 1G of free memory", "connect to another node");
   return {};
@@ -94,6 +101,7 @@ checked browser_vm::start(const std::vector<disk>& disks, std::vector<std::strin
     (i < port_count ? ports_.at(i).socket : console_) = std::move(pair->first);
     far_ends.push_back(std::move(pair->second));
   }
+  ports_[0].unsent = ntfs_plugin::library();
   vm::child_files files;
   files.input = files.output = files.errors = far_ends.back().get();
   for (const auto& one : disks) files.passed.push_back(one.socket.get());
@@ -162,12 +170,26 @@ bool browser_vm::is_ready() const {
   return std::ranges::all_of(ports_, [](const port& p) { return p.channel.has_ended(); });
 }
 
+std::optional<pb::BackupPiece> browser_vm::check_from_download(const std::string& path) const {
+  pb::BackupPiece out;
+  for (const auto& [downloaded, gaps] : gaps_)
+    if (downloaded == path) {
+      out.set_is_last(true);
+      *out.mutable_gaps() = gaps;
+      return out;
+    }
+  const auto is_at_it = [&](const port& p) { return !p.channel.is_idle() && p.downloaded == path; };
+  return std::ranges::any_of(ports_, is_at_it) ? std::optional{out} : std::nullopt;
+}
+
 tl::expected<pb::BackupPiece, error> browser_vm::read(const pb::BackupRead& request) {
   const std::scoped_lock lock{mutex_};
   auto* p = std::ranges::find(ports_, request.id(), &port::request);
   if (p == ports_.end()) {
     if (request.offset() != 0 || request.gives_up())
       return tl::unexpected(make_error(errc::cancelled, "the client has stopped reading"));
+    if (request.only_checks())
+      if (auto known = check_from_download(request.path())) return *known;
     // The one that has been idle longest, because a client may yet repeat its last request.
     p = std::ranges::min_element(ports_, {}, [](const port& one) {
       return std::pair{!one.channel.is_idle(), one.asked};
@@ -175,16 +197,22 @@ tl::expected<pb::BackupPiece, error> browser_vm::read(const pb::BackupRead& requ
     if (!p->channel.is_idle()) return {};
     if (auto begun = p->channel.begin(request); !begun) return tl::unexpected(begun.error());
     p->request = request.id();
+    p->downloaded = request.names() == 0 ? request.path() : "";
   }
   p->asked = clock::now();
   if (request.gives_up()) p->channel.abandon(make_error(errc::cancelled, "it was cancelled"));
-  return p->channel.read(request.offset());
+  auto piece = p->channel.read(request.offset());
+  if (piece && piece->is_last() && !p->downloaded.empty()) {
+    gaps_.emplace_front(std::exchange(p->downloaded, {}), piece->gaps());
+    if (gaps_.size() > remembered_downloads_max) gaps_.pop_back();
+  }
+  return piece;
 }
 
-void browser_vm::fail_requests(const error& why) {
+void browser_vm::report_read_error(const error& why, bool is_damage) {
   const std::scoped_lock lock{mutex_};
   for (auto& p : ports_)
-    if (!p.channel.has_ended()) p.channel.abandon(why);
+    if (!p.channel.has_ended()) is_damage ? p.channel.report_damage(why) : p.channel.abandon(why);
 }
 
 }  // namespace blixard::images

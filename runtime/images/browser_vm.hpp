@@ -11,8 +11,11 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <deque>
 #include <mutex>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "messages/unique_fd.hpp"
@@ -40,10 +43,12 @@ class browser_vm {
   void stop();
 
   [[nodiscard]] bool is_ready() const;
-  /// Never blocks. While all ports are busy, the piece is empty.
+  /// Never blocks. While all ports are busy, the piece is empty. A check reads nothing if the same
+  /// path has been downloaded lately, or is being downloaded: it gets the gaps of that download.
   [[nodiscard]] tl::expected<pb::BackupPiece, error> read(const pb::BackupRead& request);
-  /// The guest may hide a failed read of a disk, for example as an empty directory.
-  void fail_requests(const error& why);
+  /// The guest may hide a failed read of a disk, for example as an empty directory. Requests
+  /// continue if the backup itself is damaged, because no later attempt would get more.
+  void report_read_error(const error& why, bool is_damage);
 
  private:
   struct port {
@@ -51,18 +56,22 @@ class browser_vm {
     archive::browse_channel channel;
     std::string unsent;
     std::uint64_t request = 0;  // pb::BackupRead.id
+    std::string downloaded;     // its path; empty for a listing
     clock::time_point asked = clock::now();
     clock::time_point heard = clock::now();
   };
   static constexpr std::size_t port_count = 4;
+  static constexpr std::size_t remembered_downloads_max = 16;
 
   [[nodiscard]] static checked serve(port& p);
+  [[nodiscard]] std::optional<pb::BackupPiece> check_from_download(const std::string& path) const;
 
   pid_t pid_ = 0;
   unique_fd console_;
   std::string last_output_;
-  mutable std::mutex mutex_;  // for ports_
+  mutable std::mutex mutex_;  // for ports_ and gaps_
   std::array<port, port_count> ports_;
+  std::deque<std::pair<std::string, pb::BackupGaps>> gaps_;  // by path, newest first
 };
 
 }  // namespace blixard::images

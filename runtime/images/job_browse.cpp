@@ -80,7 +80,7 @@ checked jobs::backup_restorer::browse() {
       .on_read_error =
           [&](const backups::failure& f) {
             if (!keep_serving()) return;
-            guest->fail_requests(f);
+            guest->report_read_error(f, backups::blames_backup(f));
             const std::scoped_lock lock{job_.mutex};
             if (reads) add_note("a part of the backup cannot be read: " + f.message);
             reads = failed(f);

@@ -15,7 +15,7 @@ namespace blixard::archive {
 namespace {
 
 constexpr std::size_t browsed_path_max_bytes = 4000;
-constexpr std::size_t answer_line_max_bytes = 1024;
+constexpr std::size_t answer_line_max_bytes = 2048;
 
 std::vector<std::string_view> split_at_slashes(std::string_view text) {
   std::vector<std::string_view> out;
@@ -107,9 +107,18 @@ tl::expected<void, error> parse_listing(std::string_view text, const pb::BackupR
   return {};
 }
 
+std::string unreadable_summary(const pb::BackupGaps& gaps) {
+  const int named = std::min(gaps.unreadable_size(), 3);
+  std::string out;
+  for (int i = 0; i < named; ++i) out += (i == 0 ? "" : "; ") + gaps.unreadable(i);
+  const auto more = gaps.unreadable_count() - static_cast<std::uint64_t>(named);
+  return more == 0 ? out : out + "; and " + std::to_string(more) + " more";
+}
+
 tl::expected<void, error> browse_channel::begin(const pb::BackupRead& request) {
   return path_in_backup(request.path()).map([&](const std::string& path) {
     *this = {};
+    request_ = request;
     is_delivered_ = false;
     // One more name than is wanted shows whether there is another page.
     output_ = (request.names() == 0 ? "get " : "list ") + std::to_string(request.skipped()) + " " +
@@ -130,6 +139,7 @@ tl::expected<pb::BackupPiece, error> browse_channel::read(std::uint64_t offset) 
   out.set_data(data_.substr(0, piece_max_bytes));
   is_delivered_ = has_ended_ && data_.size() <= piece_max_bytes;
   out.set_is_last(is_delivered_);
+  if (is_delivered_) *out.mutable_gaps() = gaps_;
   return out;
 }
 
@@ -139,12 +149,18 @@ void browse_channel::abandon(error why) {
   is_delivered_ = true;
 }
 
+void browse_channel::report_damage(error why) {
+  if (damage_) return;
+  (void)take_gap("unreadable", "a part of the backup: " + why.message);
+  damage_ = std::move(why);
+}
+
 bool browse_channel::receive(std::string_view bytes) {
   while (!bytes.empty()) {
     if (has_ended_) return false;
     if (data_left_ != 0) {
       const auto part = bytes.substr(0, data_left_);
-      if (!failure_) data_ += part;
+      if (!failure_ && !request_.only_checks()) data_ += part;
       data_left_ -= part.size();
       bytes.remove_prefix(part.size());
       continue;
@@ -160,19 +176,42 @@ bool browse_channel::receive(std::string_view bytes) {
 }
 
 bool browse_channel::take_line(std::string_view line) {
-  constexpr int not_found_status = 44;
   const auto rest = line.substr(line.find(' ') + 1);
   if (line.starts_with("data ")) {
     data_left_ = number_or_zero<std::uint64_t>(rest);
     output_ = failure_ ? "stop\n" : "more\n";
     return data_left_ != 0;
   }
-  has_ended_ = line.starts_with("end ");
-  if (!failure_ && !rest.starts_with('0'))
-    failure_ = make_error(
-        number_or_zero<int>(rest) == not_found_status ? errc::not_found : errc::invalid_state,
-        printable(rest.substr(rest.find(' ') + 1)));
-  return has_ended_;
+  if (!line.starts_with("end ")) return take_gap(line.substr(0, line.find(' ')), hex_decode(rest));
+  end(rest.starts_with('0') ? 0 : std::max(number_or_zero<int>(rest), 1),
+      printable(rest.substr(rest.find(' ') + 1)));
+  return true;
+}
+
+bool browse_channel::take_gap(std::string_view kind, const std::string& text) {
+  if (kind == "note") {
+    if (gaps_.notes_size() < gaps_listed_max) gaps_.add_notes(escaped_name(text));
+  } else if (kind == "unreadable") {
+    if (gaps_.unreadable_size() < gaps_listed_max) gaps_.add_unreadable(escaped_name(text));
+    gaps_.set_unreadable_count(gaps_.unreadable_count() + 1);
+  } else if (kind == "unlisted") {
+    gaps_.set_unreadable_count(gaps_.unreadable_count() + number_or_zero<std::uint32_t>(text));
+  } else {
+    return false;
+  }
+  return true;
+}
+
+void browse_channel::end(int status, std::string message) {
+  constexpr int not_found_status = 44;
+  has_ended_ = true;
+  if (failure_) return;
+  if (status != 0)
+    failure_ = damage_.value_or(make_error(
+        status == not_found_status ? errc::not_found : errc::invalid_state, std::move(message)));
+  else if (gaps_.unreadable_count() != 0 && !request_.reports_gaps())
+    failure_ = make_error(errc::invalid_state, "cannot read " + unreadable_summary(gaps_),
+                          "update this client, which then fetches the rest");
 }
 
 }  // namespace blixard::archive

@@ -4,7 +4,11 @@
 //   node   list SKIPPED COUNT PATH, or get 0 0 PATH
 //   VM     data SIZE, and that many bytes    ◄─┐
 //   node   more, or stop                     ──┘
+//   VM     unreadable TEXT, note TEXT or unlisted COUNT, for what the answer lacks; in hexadecimal
 //   VM     end STATUS MESSAGE
+//
+// Before the first request, the first port gets the plugin for ntfs-3g. If this protocol changes,
+// so must its number in scripts/guest, which makes nodes refuse an older VM.
 //
 // A listing has fields that end with a slash, which no name contains. A download begins with a
 // line that has the size of the file, or "tar".
@@ -36,11 +40,15 @@ inline constexpr std::size_t listing_max_bytes = std::size_t{2} << 20U;
                                                       const pb::BackupRead& asked,
                                                       pb::BackupFiles& to);
 
+/// Returns "A; B; C; and 5 more" for the content that cannot be read.
+[[nodiscard]] std::string unreadable_summary(const pb::BackupGaps& gaps);
+
 /// The node's end of one port of the VM, which serves one request at a time.
 class browse_channel {
  public:
   static constexpr std::size_t piece_max_bytes = std::size_t{512} << 10U;
   static constexpr std::size_t buffered_max_bytes = 4 * piece_max_bytes;
+  static constexpr int gaps_listed_max = 100;  // in each list of pb::BackupGaps
 
   /// Precondition: is_idle(). Errors: those of path_in_backup().
   [[nodiscard]] tl::expected<void, error> begin(const pb::BackupRead& request);
@@ -48,6 +56,9 @@ class browse_channel {
   [[nodiscard]] tl::expected<pb::BackupPiece, error> read(std::uint64_t offset);
   /// Discards the rest of the answer. Later reads fail with `why`.
   void abandon(error why);
+  /// Reports that a part of a disk is lost, which the VM may or may not notice. The answer
+  /// continues, but is incomplete. If it fails, it does so with `why`.
+  void report_damage(error why);
 
   /// Takes bytes from the VM. Returns false if they break the protocol.
   [[nodiscard]] bool receive(std::string_view bytes);
@@ -61,12 +72,17 @@ class browse_channel {
 
  private:
   [[nodiscard]] bool take_line(std::string_view line);
+  [[nodiscard]] bool take_gap(std::string_view kind, const std::string& text);
+  void end(int status, std::string message);
 
   std::string output_;
   std::string line_;
   std::uint64_t data_left_ = 0;  // of the current part
   std::string data_;
   std::uint64_t offset_ = 0;  // of data_
+  pb::BackupRead request_;
+  pb::BackupGaps gaps_;
+  std::optional<error> damage_;
   std::optional<error> failure_;
   bool has_ended_ = false;
   bool is_delivered_ = true;

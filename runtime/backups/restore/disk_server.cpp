@@ -88,11 +88,14 @@ void disk_server::answer_reads(disks::nbd_server& server) {
     if (const auto fetched = end_fetch(); !fetched) {
       settings_.on_read_error(fetched.error());
       failed = piece;
+      if (blames_backup(fetched.error())) damaged_.emplace(piece->number(), fetched.error());
     }
   std::vector<disks::nbd_request> left;
   for (auto& read : waiting_) {
     const auto* missing = missing_piece(read);
-    if (missing != nullptr && missing != failed) {
+    if (missing != nullptr && damaged_.contains(missing->number())) {
+      settings_.on_read_error(damaged_.at(missing->number()));
+    } else if (missing != nullptr && missing != failed) {
       left.push_back(std::move(read));
       continue;
     }

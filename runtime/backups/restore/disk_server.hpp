@@ -13,6 +13,7 @@
 #include <deque>
 #include <functional>
 #include <future>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -66,7 +67,8 @@ class disk_server {
   const pb::BackupIndex::Disk layers_;
   const settings settings_;
   unique_fd cache_;
-  std::deque<std::uint32_t> cached_;  // least recently used first
+  std::deque<std::uint32_t> cached_;          // least recently used first
+  std::map<std::uint32_t, failure> damaged_;  // fetching these again for each read would take hours
   std::vector<disks::nbd_request> waiting_;
   const pb::BackupIndex::Piece* fetched_piece_ = nullptr;  // null unless a fetch is in progress
   std::atomic<std::uint64_t> received_{0};                 // written by the fetch

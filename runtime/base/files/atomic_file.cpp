@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
 
@@ -59,6 +60,10 @@ bool atomic_file::is_still_linked() const {
 atomic_file::done atomic_file::write(std::uint64_t offset, std::string_view bytes) {
   return write_at(fd_.get(), offset, bytes, "cannot write " + temporary_)
       .map_error(blaming_the_path);
+}
+
+atomic_file::done atomic_file::write_sparse(std::uint64_t offset, std::string_view bytes) {
+  return blixard::write_sparse(fd_.get(), offset, bytes).map_error(blaming_the_path);
 }
 
 atomic_file::done atomic_file::end() {

@@ -36,6 +36,8 @@ class atomic_file {
   /// All methods can fail with disk_full, not_found or invalid_argument.
   [[nodiscard]] done begin();
   [[nodiscard]] done write(std::uint64_t offset, std::string_view bytes);
+  /// Like write(), but blocks of zeroes beyond the end of the file become holes.
+  [[nodiscard]] done write_sparse(std::uint64_t offset, std::string_view bytes);
   /// Reads back written data. Returns fewer bytes than requested at the end of the file.
   [[nodiscard]] tl::expected<std::size_t, error> read(std::uint64_t offset,
                                                       std::span<char> into) const;

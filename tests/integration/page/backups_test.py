@@ -248,6 +248,7 @@ class Restore(TaskCase):
         for n in range(250):
             (root / f"many/{n:03}").write_text(str(n))
         subprocess.run(["mke2fs", "-qt", "ext4", "-L", "data", "-d", root, root.with_suffix(".raw"), "16M"], check=True)
+        subprocess.run(["debugfs", "-wR", "clri many/100", root.with_suffix(".raw")], check=True, capture_output=True)
         self.blixard(f"image add files {root}.raw")
         self.create("shop/nas", "--image files --stopped")
         self.blixard("backup run shop/nas")
@@ -261,9 +262,11 @@ class Restore(TaskCase):
             b.click("Download Büro plan.txt")
             self.assertEqual(self.downloaded("Büro plan.txt"), b"the only copy")
         self.look("files")
-        b.click("Download many")
+        b.click("Download as tar many")
         with tarfile.open(fileobj=io.BytesIO(self.downloaded("many.tar"))) as archive:
             self.assertEqual(archive.extractfile("./many/249").read(), b"249")
+        b.sees("incomplete: cannot read many/100", ".toast")
+        self.close_toasts()
         b.click(MARKUP)
         b.click("Download page.html")
         self.assertEqual((self.downloaded("page.html"), b.count("main img")), (b"<script>alert(1)</script>", 0))

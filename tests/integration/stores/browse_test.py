@@ -1,33 +1,23 @@
 #!/usr/bin/env python3
 """Tests `backup files` and `backup get`, with real restic and the real temporary VM."""
-import gzip
 import io
 import os
 import pathlib
 import re
-import shutil
 import signal
 import subprocess
 import tarfile
 
-from backed_up import BackedUp  # adds lib/ to sys.path
-import guests
+from browsed import Browsed  # adds lib/ to sys.path
 import released
 from api import Api, connect, with_query
-from harness import BIN, Cluster, eventually, full, main
+from harness import BIN, eventually, full, main
 
 MIB = 1 << 20
-SLOW = 600  # the VM is emulated
-HALTS = b"\xfa\xf4\xeb\xfd".ljust(510, b"\0") + b"\x55\xaa"
 ODD_NAMES = {b"-rf": "-rf", b".hidden": ".hidden", b"*": "*", b"<b>$(reboot) %s": "<b>$(reboot) %s",
              "Büro".encode(): "Büro", b"line\n": r"line\x0a", b"\xff\x1b\\": r"\xff\x1b\x5c"}
 # A guest whose last files are only in the journals when it stops. One volume is striped over two disks.
-WRITER = """#!/bin/busybox sh
-/bin/busybox --install -s /bin
-export PATH=/bin DM_DISABLE_UDEV=1
-mount -t proc proc /proc; mount -t sysfs sys /sys; mount -t devtmpfs dev /dev; mkdir -p /run/lock
-for module in $(cat /etc/modules); do insmod /lib/modules/$module.ko; done
-set -e
+WRITER = """
 lvm vgcreate -q vg /dev/vdc /dev/vdd
 lvm lvcreate -q -Zn -i 2 -L 320M -n striped vg; mkfs.xfs -qK /dev/mapper/vg-striped
 lvm lvcreate -q -Zn -L 128M -n home vg; mkfs.btrfs -qK /dev/mapper/vg-home
@@ -35,7 +25,6 @@ mkdir /ext4 /xfs /btrfs /ntfs
 mount -t ext4 /dev/vda1 /ext4; ntfs-3g /dev/vda2 /ntfs
 mount -t xfs /dev/mapper/vg-striped /xfs; mount -t btrfs -o commit=300 /dev/mapper/vg-home /btrfs
 for at in ntfs btrfs xfs ext4; do { echo $at; seq 50000; } | dd of=/$at/last bs=64k conv=fsync; done
-echo written; poweroff -nf
 """
 
 
@@ -43,42 +32,7 @@ def peak_memory(pid):
     return int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text())[1]) << 10
 
 
-class Browse(BackedUp):
-    def start_node(self, program=BIN):
-        self.nodes = Cluster(self.directory, ("--backend", "qemu", "--network", "off", "--disk", "20G"),
-                             {**self.restic.env, **guests.make_browser()})
-        self.clusters.append(self.nodes)
-        self.nodes.program = program
-        self.node = self.nodes.add()
-        self.nodes.wait_ready()
-
-    def ok(self, *words):
-        return self.nodes.ok(*map(str, words), timeout=SLOW)
-
-    def shell(self, commands):
-        subprocess.run(["sh", "-ec", commands], cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
-
-    def back_up_disk(self):
-        """Backs up the stopped VM `web`, whose disk is disk.raw."""
-        with (self.directory / "disk.raw").open("r+b") as disk:
-            disk.write(HALTS)
-        self.ok("image", "add", "base", self.directory / "disk.raw")
-        self.ok("vm", "create", "web", "--image", "base", "--memory", "32M")
-        self.ok("wait", "vm", "web")
-        self.ok("vm", "stop", "web", "--force")
-        self.ok("wait", "vm", "web", "--for=stopped")
-        self.ok(*self.policy("--cluster-state", "off"))
-        self.back_up(self.nodes)
-
-    def files(self, *words):
-        return {one["name"]: one for one in self.ok("backup", "files", "web", *words)["files"]}
-
-    def get(self, path):
-        file = self.directory / "fetched"
-        file.unlink(missing_ok=True)
-        self.ok("backup", "get", "web", path, file)
-        return file.read_bytes()
-
+class Browse(Browsed):
     def temporary_vms(self):
         return subprocess.run(["pgrep", "-P", str(self.node.process.pid), "-f", "guest=backup-files"],
                               capture_output=True, text=True).stdout.split()
@@ -112,7 +66,9 @@ class Browse(BackedUp):
         self.assertEqual([*self.directory.glob("no"), *self.directory.glob("*.tmp")], [])
         self.assertIn("exists", self.refusal(self.nodes, "backup", "get", "web", "web/etc", str(etc / "link")))
         self.check_api()
+        self.assertTrue(list(self.node.data.glob("restic-cache/*/*/index/*/*")))
         self.check_temporary_vm()
+        eventually("restic's cache is gone", lambda: not list(self.node.data.glob("restic-cache/*")))
 
     def check_api(self):
         download = with_query("backup/get", {"vm": "web", "path": "web/etc/<b>$(reboot) %s"})
@@ -140,18 +96,13 @@ class Browse(BackedUp):
         self.ok("task", "cancel", task["id"])
         eventually("the temporary VM has ended", lambda: not self.temporary_vms())
 
-    def writer_initrd(self):
-        root = self.directory / "writer"
-        (root / "bin").mkdir(parents=True)
-        (root / "init").write_text(WRITER)
-        (root / "init").chmod(0o755)
-        for program in ("mkfs.xfs", "mkfs.btrfs"):
-            shutil.copy(shutil.which(program), root / "bin")
-        self.shell("cd writer; ldd bin/* | grep -o ' /[^ ]*' | sort -u | xargs cp -L --parents -t .; "
-                   "find . | cpio --quiet -o -H newc >../more")
-        (self.directory / "initrd").write_bytes((guests.directory(agent=True) / "browse/initrd.img").read_bytes()
-                                                + gzip.compress((self.directory / "more").read_bytes(), 1))
-        return self.directory / "initrd"
+    def test_a_temporary_vm_of_another_release_is_refused(self):
+        (self.directory / "guest/browse").mkdir(parents=True)
+        (self.directory / "guest/browse/recipe").write_text("1234567 24000\n")
+        self.start_node(guest={"BLIXARD_GUEST_DIR": str(self.directory / "guest")})
+        self.shell("truncate -s 1M disk.raw")
+        self.back_up_disk()
+        self.assertIn("is from another release", self.refusal(self.nodes, "backup", "files", "web"))
 
     @full
     def test_every_file_system_has_its_last_synced_file(self):
@@ -161,17 +112,7 @@ class Browse(BackedUp):
             mke2fs -q -t ext4 part 16M; put 1 <part; head -c 4096 part | put 41
             rm part; truncate -s 16M part; mkntfs -qFf part 2>&1; put 17 <part
             printf 'LUKS\272\276\0\1' | put 33""")
-        self.ok("image", "add", "base", self.directory / "disk.raw")
-        self.ok("vm", "create", "web", "--image", "base", "--memory", "512M", "--stopped", "--restart", "never",
-                "--kernel", guests.directory(agent=True) / "browse/vmlinuz", "--initrd", self.writer_initrd())
-        for name in ("a", "b"):
-            self.ok("disk", "create", name, "--size", "300M")
-            self.ok("disk", "attach", name, "web")
-        self.ok("vm", "start", "web")
-        eventually("the guest has ended", lambda: self.ok("vm", "show", "web")["phase"] in ("stopped", "failed"), SLOW)
-        self.assertIn("written", self.ok("vm", "logs", "web", "-n", "50")["lines"])
-        self.ok(*self.policy("--cluster-state", "off"))
-        self.back_up(self.nodes)
+        self.back_up_written_disks(WRITER, "ab", "300M")
 
         readable = {"web.1": "ext4", "web.2": "ntfs", "vg-striped": "xfs", "vg-home": "btrfs"}
         self.assertEqual({name: v["problem"].split(":")[0] or v["file_system"] for name, v in self.files().items()},
@@ -183,6 +124,10 @@ class Browse(BackedUp):
         (pid,) = self.temporary_vms()
         self.node.kill()
         eventually("the temporary VM ends with its node", lambda: not os.path.exists(f"/proc/{pid}/exe"))
+        self.assertTrue(list(self.node.data.glob("restic-cache/*")))
+        self.node.start()
+        self.nodes.wait_ready()
+        self.assertEqual(list(self.node.data.glob("restic-cache/*")), [])
 
     @full
     def test_a_large_directory_and_a_large_file_take_bounded_memory(self):

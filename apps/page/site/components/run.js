@@ -62,7 +62,7 @@ export const notifyDone = (text, line, next) => toast(close => [
 export const notifyFailed = (failure, line) =>
   toast(() => [errorNotice(failure), commandBox(line)], { persistent: true });
 
-const notifyWarnings = (warnings, notes) => toast(() => [
+export const notifyWarnings = (warnings, notes) => toast(() => [
   warnings.length > 0 && h('p', badge('warn', 'warning', h('b', plural(warnings.length, 'warning')))),
   h('div.notice', [...warnings, ...notes].map(text => h('p', messageView(text)))),
 ], { persistent: warnings.length > 0 });

@@ -4,7 +4,7 @@ import { commandBox } from '../components/command_box.js';
 import { errorNotice } from '../components/error_notice.js';
 import { objectHeading } from '../components/heading.js';
 import { icon } from '../components/icons.js';
-import { notifyFailed } from '../components/run.js';
+import { notifyFailed, notifyWarnings } from '../components/run.js';
 import { tableView } from '../components/table.js';
 import { progressOf } from '../components/tasks.js';
 import { timeText, timeView } from '../components/time.js';
@@ -18,9 +18,11 @@ import { currentRoute, navigate } from '../lib/route.js';
 import { h, redraw } from '../lib/view.js';
 
 const PAGE_SIZE = 200;
+/** The browser needs a moment to begin its download. A check that came first would read everything a second time. */
+const CHECK_DELAY_MS = 2000;
 
 let shown = null;
-/** The paths whose download has not reached the browser yet. */
+/** The paths whose download has not reached the browser yet, or has not been checked. */
 const downloading = new Set();
 
 function listing(values) {
@@ -73,16 +75,24 @@ function breadcrumbs(path, linkTo) {
     : [h('a', { href: linkTo({ path: names.slice(0, i).join('/') }) }, h('bdi', text)), h('span.muted', ' / ')]));
 }
 
+/** A browser discards a download that fails, and cannot learn why. So it gets the rest, and a check names the gaps. */
+async function downloadDirectory(name, values) {
+  await download('backup get', { ...values, ignore_unreadable: true }, `${name}.tar`);
+  await new Promise(resolve => setTimeout(resolve, CHECK_DELAY_MS));
+  await change('backup files', { ...values, check: true }, { onWarnings: notifyWarnings });
+}
+
 function downloadButton(file, values) {
   const isBusy = downloading.has(values.path);
   const onclick = () => {
     downloading.add(values.path);
-    download('backup get', values, file.type === 'file' ? file.name : `${file.name}.tar`)
+    (file.type === 'file' ? download('backup get', values, file.name) : downloadDirectory(file.name, values))
       .catch(failure => notifyFailed(failure, commandLine('backup get (download)', values)))
       .then(() => downloading.delete(values.path)).then(redraw);
   };
-  return h('button.small', { 'aria-label': `Download ${file.name}`, disabled: isBusy, onclick },
-    icon(isBusy ? 'spinner' : 'download'), h('span', file.type === 'file' ? 'Download' : 'Download as tar'));
+  const text = file.type === 'file' ? 'Download' : 'Download as tar';
+  return h('button.small', { 'aria-label': `${text} ${file.name}`, disabled: isBusy, onclick },
+    icon(isBusy ? 'spinner' : 'download'), h('span', text));
 }
 
 function fileTable(vm, { files, path, taken }, linkTo) {

@@ -4,7 +4,9 @@
 //   choose the backup ─► start the node's job, or find it running ─► read the answer in pieces
 //
 // A download goes into the one file that the user names. A directory stays an archive, so no name
-// from the backup decides where anything is written.
+// from the backup decides where anything is written. If some of its content cannot be read, the
+// archive is kept and the command fails. An HTTP download cannot say why, so `backup files --check`
+// gives the same report.
 #include <array>
 #include <filesystem>
 #include <memory>
@@ -48,11 +50,20 @@ constexpr flag_spec names_flag{.name = "--limit",
                                .kind = completes::number,
                                .by_default = "1000",
                                .group = advanced_group};
-constexpr std::array files_flags{taken_flag, before_flag, cluster_flag, from_flag, secrets_flag,
-                                 names_flag, after,       tenant,       time_limit};
+constexpr flag_spec check_files_flag{
+    .name = "--check",
+    .help = "instead of listing PATH, name what `backup get` cannot read or keep of it"};
+constexpr flag_spec ignore_unreadable_flag{
+    .name = "--ignore-unreadable",
+    .help = "succeed even if some files in the directory cannot be read",
+    .group = advanced_group};
+constexpr std::array files_flags{check_files_flag, taken_flag,   before_flag, cluster_flag,
+                                 from_flag,        secrets_flag, names_flag,  after,
+                                 tenant,           time_limit};
 constexpr std::array backup_get_flags{in_downloads_too(taken_flag),
                                       in_downloads_too(before_flag),
                                       in_downloads_too(cluster_flag),
+                                      in_downloads_too(ignore_unreadable_flag),
                                       from_flag,
                                       secrets_flag,
                                       tenant,
@@ -68,7 +79,9 @@ tl::expected<pb::BackupRead, error> backup_read_of(const invocation& i) {
   out.set_tenant(build::tenant_of(i));
   out.set_name(i.args[0]);
   out.set_path(archive::escaped_name(*path));
-  if (i.spec->verb == "get") {
+  out.set_reports_gaps(true);
+  out.set_only_checks(i.has("--check"));
+  if (i.spec->verb == "get" || out.only_checks()) {
     if (!path->empty()) return out;
     return build::refuse("PATH must begin with a volume",
                          "`backup files " + i.args[0] + "` lists them");
@@ -139,7 +152,7 @@ class backup_reader final : public procedure {
  private:
   enum class stage : std::uint8_t { listing, job, read };
 
-  [[nodiscard]] bool is_download() const { return read_.names() == 0; }
+  [[nodiscard]] bool is_download() const { return inv_.spec->verb == "get"; }
 
   build::checked open_file() {
     const auto path = expand_home(inv_.args[2], home_directory());
@@ -210,11 +223,14 @@ class backup_reader final : public procedure {
     failures_ = 0;
     const auto& piece = got.answer->backup_piece();
     read_.set_offset(read_.offset() + piece.data().size());
+    if (read_.only_checks() && (!piece.data().empty() || (piece.is_last() && !piece.has_gaps())))
+      return finish_with(make_error(errc::unsupported, "the node's release has no --check",
+                                    "update it, or connect to another node"));
     auto done = take(piece.data());
-    if (done && piece.is_last())
+    if (done && piece.is_last() && !read_.only_checks())
       done = is_download() ? end_download() : archive::parse_listing(text_, read_, files());
     if (!done) return finish_with(done.error());
-    if (piece.is_last()) return finish();
+    if (piece.is_last()) return finish_with_gaps(piece);
     auto next = piece.data().empty()
                     ? task::step{.what = task::step::kind::wait, .wait_ms = piece_poll_ms}
                     : next_piece();
@@ -248,7 +264,7 @@ class backup_reader final : public procedure {
   build::checked write(std::string_view data) {
     const auto at = std::exchange(written_, written_ + data.size());
     if (written_ > size_.value_or(UINT64_MAX)) return wrong_size();
-    if (file_) return file_->write(at, data);
+    if (file_) return file_->write_sparse(at, data);
     inv_.stream->write(data);
     return {};
   }
@@ -263,8 +279,24 @@ class backup_reader final : public procedure {
   }
 
   pb::BackupFiles& files() { return *result_.mutable_backup_files(); }
-  task::step finish() {
-    return finish_with(command_result{.answer = std::make_shared<pb::Answer>(std::move(result_))});
+  task::step finish(error failure = command_result{}.failure) {
+    return finish_with(command_result{.failure = std::move(failure),
+                                      .answer = std::make_shared<pb::Answer>(std::move(result_))});
+  }
+
+  task::step finish_with_gaps(const pb::BackupPiece& last) {
+    const auto& gaps = last.gaps();
+    if (!last.has_gaps() && is_download() && !size_)
+      result_.add_warnings("the node has release 0.10.0, whose archives lack ACLs and more");
+    for (const auto& note : gaps.notes()) result_.add_warnings(note);
+    for (const auto& one : gaps.unreadable()) result_.add_warnings("cannot read " + one);
+    if (gaps.unreadable_count() == 0 || read_.names() != 0 || inv_.has("--ignore-unreadable"))
+      return finish();
+    return finish(make_error(errc::invalid_state,
+                             "the archive " + std::string{is_download() ? "is" : "would be"} +
+                                 " incomplete: cannot read " + archive::unreadable_summary(gaps),
+                             "those files are missing from it, or partly zeroes; try another "
+                             "backup, or let a guest read them with `backup attach`"));
   }
 
   const invocation inv_;
@@ -292,6 +324,9 @@ std::string backup_files_text(const command_result& r, const invocation& inv,
     return "wrote " + all.files(0).name() +
            (all.files(0).type() == "file" ? ", " : ", a tar archive of ") +
            format_size(all.files(0).bytes()) + ", from the backup of " + taken + "\n";
+  if (inv.has("--check"))
+    return all.path() + (r.ok() ? ": all" : ": not all") +
+           " content can be read from the backup of " + taken + "\n";
   text_table volumes{{"NAME", "SIZE", "FILE SYSTEM", "LABEL", "PROBLEM"}};
   text_table files{{"NAME", "TYPE", "SIZE", "MODIFIED"}};
   for (const auto& one : all.files())

@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/utf8.hpp"
 
 namespace blixard::archive {
@@ -17,9 +18,12 @@ pb::BackupRead read_of(const std::string& path, std::uint32_t names = 0) {
   return out;
 }
 
-browse_channel downloading() {
+browse_channel downloading(bool reports_gaps = true, bool only_checks = false) {
+  auto request = read_of("v/a b");
+  request.set_reports_gaps(reports_gaps);
+  request.set_only_checks(only_checks);
   browse_channel out;
-  EXPECT_TRUE(out.receive("end 0\n") && out.is_idle() && out.begin(read_of("v/a b")));
+  EXPECT_TRUE(out.receive("end 0\n") && out.is_idle() && out.begin(request));
   EXPECT_EQ(out.take_output(), "get 0 1 \\x76\\x2f\\x61\\x20\\x62\n");
   return out;
 }
@@ -72,6 +76,46 @@ TEST(browsing, a_late_failure_fails_the_download_with_harmless_text) {
   EXPECT_EQ(channel.read(0).error().message, "bad\\x1b");
 }
 
+std::string gap_line(const char* kind, const std::string& text) {
+  return kind + (" " + hex_encode(text)) + "\n";
+}
+
+TEST(browsing, an_incomplete_archive_is_delivered_with_a_limited_list_of_its_gaps) {
+  auto channel = downloading();
+  for (int i = 0; i <= browse_channel::gaps_listed_max; ++i)
+    ASSERT_TRUE(channel.receive(gap_line("unreadable", "a\n") + gap_line("note", "b")));
+  ASSERT_TRUE(channel.receive("data 1\nx" + gap_line("unlisted", "9") + "end 0 \n"));
+  const auto last = channel.read(0).value();
+  EXPECT_EQ(last.data(), "x");
+  EXPECT_EQ(last.gaps().unreadable_size(), browse_channel::gaps_listed_max);
+  EXPECT_EQ(last.gaps().notes_size(), browse_channel::gaps_listed_max);
+  EXPECT_EQ(unreadable_summary(last.gaps()), R"(a\x0a; a\x0a; a\x0a; and 107 more)");
+}
+
+TEST(browsing, a_client_that_would_ignore_the_gaps_gets_an_error) {
+  auto channel = downloading(false);
+  ASSERT_TRUE(channel.receive("data 1\nx" + gap_line("unreadable", "a: lost") + "end 0 \n"));
+  EXPECT_EQ(channel.read(0).error().message, "cannot read a: lost");
+}
+
+TEST(browsing, a_check_gets_the_gaps_without_the_data) {
+  auto channel = downloading(true, true);
+  ASSERT_TRUE(channel.receive("data 1\nx" + gap_line("note", "a") + "end 0 \n"));
+  EXPECT_EQ(channel.read(0)->ShortDebugString(), R"(is_last: true gaps { notes: "a" })");
+}
+
+TEST(browsing, damage_in_the_backup_is_reported_whatever_the_vm_makes_of_it) {
+  const auto after_damage = [](const char* answer) {
+    auto channel = downloading();
+    for (int i = 0; i < 2; ++i) channel.report_damage(make_error(errc::invalid_state, "lost"));
+    EXPECT_TRUE(channel.receive(answer));
+    return channel.read(0);
+  };
+  EXPECT_EQ(unreadable_summary(after_damage("data 1\nxend 0 \n")->gaps()),
+            "a part of the backup: lost");
+  EXPECT_EQ(after_damage("end 44 no such file\n").error().message, "lost");
+}
+
 TEST(browsing, an_endless_answer_takes_bounded_memory_and_can_be_abandoned) {
   auto channel = downloading();
   const std::string part(browse_channel::buffered_max_bytes, 'x');
@@ -87,7 +131,7 @@ TEST(browsing, an_endless_answer_takes_bounded_memory_and_can_be_abandoned) {
 
 TEST(browsing, anything_else_breaks_the_protocol) {
   for (const auto& bad : std::vector<std::string>{"hello\n", "data 0\n", "data -1\n",
-                                                  "end 0\nend 0\n", std::string(1025, 'x')})
+                                                  "end 0\nend 0\n", std::string(2049, 'x')})
     EXPECT_FALSE(downloading().receive(bad)) << bad;
 }
 
