@@ -147,6 +147,9 @@ store::done fetch_disk(const stored_disk& disk, std::uint64_t stored_bytes, int 
   };
   if (stored_bytes < parallel_min_bytes)
     return fetch_directory(disk, disk_directory(disk.name), fd, on_bytes);
+  // A small read fills restic's cache. Otherwise the lanes would all download the index at once.
+  if (const auto read = disk.from.read(disk.backup, manifest_file(disk.backup)); !read)
+    return tl::unexpected(read.error());
   std::atomic<std::uint32_t> next_lane{0};
   store::done outcome;  // written by the first thread that fails
   const auto fetch_lanes = [&] {
