@@ -50,6 +50,7 @@ smoke(forwarding ${floor})
 smoke(disks ${guest} ${floor})
 smoke(backups ${guest})
 smoke(standby)
+smoke(large_index)
 smoke(limits ${guest})
 smoke(rebuilds ${guest})
 foreach(name against_release beside_lists catching_up cluster_size events http_api images imports large_snapshot

@@ -52,11 +52,11 @@ def loopback_bytes() -> int:
     return int(line.partition(":")[2].split()[0])
 
 
-def start_site(case: Any, name: str, mebibytes: int) -> Cluster:
+def start_site(case: Any, name: str, mebibytes: int, env: dict[str, str] | None = None) -> Cluster:
     import disk  # these are available once compare.py has set sys.path
     from harness import Cluster
     pool = disk.mount_image(case, "xfs", 500 + 3 * mebibytes, f"{name}-pool")
-    site = Cluster(case.directory / name, FLAGS)
+    site = Cluster(case.directory / name, FLAGS, env)
     site.directory.mkdir()
     case.addCleanup(site.end)
     site.add()

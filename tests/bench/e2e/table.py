@@ -342,6 +342,12 @@ def standby_rows(report: Report) -> Iterator[Report]:
                "met": report[name] <= most}
 
 
+def large_index_rows(report: Report) -> Iterator[Report]:
+    for task in ("browse", "restore", "standby"):
+        yield {"group": "large index", "metric": f"{task}: traffic / size of the index", "unit": "",
+               "ours": report[task]["downloads"], "target": "<= 2.5", "met": report[task]["downloads"] <= 2.5}
+
+
 def disks_rows(report: Report) -> Iterator[Report]:
     for what, ours, theirs, ratio, least in report["results"]:
         yield {"group": "disk of a guest", "metric": what, "unit": "us", "ours": ours, "ordinary": theirs,
@@ -387,7 +393,7 @@ END_TO_END: dict[str, Callable[[Report], Iterable[Report]]] = {
     "images": images_rows, "disks": disks_rows, "backups": backups_rows, "standby": standby_rows,
     "network": network_rows, "many_nodes": many_nodes_rows, "cluster_size": many_nodes_rows, "events": events_rows,
     "suspend": suspend_rows, "warm": warm_rows, "permissions": permissions_rows, "large_snapshot": large_snapshot_rows,
-    "against_raft": against_raft_rows, "hotpaths": lambda report: report["rows"],
+    "against_raft": against_raft_rows, "large_index": large_index_rows, "hotpaths": lambda report: report["rows"],
     **dict.fromkeys(("screen", "many_viewers", "imports", "limits", "rebuilds", "http_api", "migrations", "web_ui",
                      "stacks", "terraform_plan", "many_vms", "long_lists"), paired_rows),
     **dict.fromkeys(("nomad", "against_release"), metric_rows)}

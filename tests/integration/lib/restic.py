@@ -55,7 +55,7 @@ def disk_in(store, snapshot="latest"):
         return (directory / "disk.raw").read_bytes()
 
 
-def _sealed(key, plain):
+def seal(key, plain):
     """Encrypts with AES-256-CTR and Poly1305-AES, as specified in restic's design document."""
 
     def aes(mode, secret, data, *more):
@@ -79,7 +79,7 @@ def _empty_store():
     (costly,) = pathlib.Path(directory.name, "keys").iterdir()
     key = {**json.loads(costly.read_text()), "N": 2, "r": 1, "p": 1}
     derived = hashlib.scrypt(PASSPHRASE.encode(), salt=base64.b64decode(key["salt"]), n=2, r=1, p=1, dklen=64)
-    text = json.dumps({**key, "data": base64.b64encode(_sealed(derived, master)).decode()}).encode()
+    text = json.dumps({**key, "data": base64.b64encode(seal(derived, master)).decode()}).encode()
     costly.with_name(hashlib.sha256(text).hexdigest()).write_bytes(text)
     costly.unlink()
     return directory
