@@ -71,11 +71,22 @@ func (k *kind) withSecretsCleared(prior, next object) object {
 	return out
 }
 
+// withoutUserData is for user data that has not been edited. If the VM lacks it, as after the trash,
+// the cluster would take it for new data, and might refuse it. An omitted secret stays as it is.
+func withoutUserData(o object) object {
+	out := maps.Clone(o)
+	delete(out, "user_data")
+	return out
+}
+
 // reconcile returns the declaration that takes the object from `prior` to `next`, and its effect. An
 // attribute that was not edited keeps the cluster's value if only a new object could get the
 // configured one. A fixed secret does not count as edited after an import, which cannot read it.
 func (r *objectResource) reconcile(ctx context.Context, prior, next object, isImported bool) (object, change, error) {
 	declared := r.withSecretsCleared(prior, next)
+	if !differs(prior, next, "user_data") || isImported {
+		declared = withoutUserData(declared)
+	}
 	found, err := r.compare(ctx, declared)
 	if err != nil || found.Action == "create" {
 		return declared, found, err

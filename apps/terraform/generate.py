@@ -29,7 +29,7 @@ def output(of_type: str, path: str, description: str) -> Json:
 
 
 PROVIDER = {
-    "endpoints": attribute("list", "URLs of the nodes' HTTP API, which are tried in turn", required=True),
+    "endpoints": attribute("list", "URLs of the nodes' HTTP API, of which the first that works is used", required=True),
     "token": attribute("string", "token from `blixard token create` [the variable BLIXARD_TOKEN]", secret=True),
     "ca": attribute("string", "certificate of the CA that has signed the nodes', as PEM [the system's CAs]"),
 }

@@ -86,7 +86,7 @@ func (r *objectResource) compute(ctx context.Context, o object) error {
 // that only a new object could undo, so that a fixed attribute differs from the state only by an edit.
 func (r *objectResource) Read(ctx context.Context, in resource.ReadRequest, out *resource.ReadResponse) {
 	state := decodeObject(in.State.Raw)
-	found, err := r.compare(ctx, state)
+	found, err := r.compare(ctx, withoutUserData(state))
 	if report(&out.Diagnostics, err) {
 		return
 	}

@@ -1,11 +1,13 @@
 """Runs real OpenTofu or Terraform with the provider of this checkout, which it builds as the manual says."""
 import fcntl
 import functools
+import http.server
 import json
 import os
 import pathlib
 import platform
 import subprocess
+import threading
 import unittest
 
 from harness import BACKGROUND_TIMEOUT
@@ -25,6 +27,18 @@ def mirror():
         host = "linux_" + {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()]
         subprocess.run([ROOT / "scripts/provider", directory, host], check=True, stdout=subprocess.DEVNULL)
     return directory
+
+
+def serve_directory(case):
+    """Serves the test's directory, for the resources that download an image. Returns the URL."""
+    class Quiet(http.server.SimpleHTTPRequestHandler):
+        def log_message(self, *_):
+            pass
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=case.directory))
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    case.addCleanup(server.server_close)
+    case.addCleanup(server.shutdown)
+    return f"http://127.0.0.1:{server.server_port}"
 
 
 class Workspace:

@@ -6,13 +6,10 @@ OpenTofu's back, imported and destroyed. A switch or a choice gets its values fr
 this test until it has a row in VALUES or EXCEPTIONS. No VM is started, except the one for `state`.
 """
 import dataclasses
-import functools
 import hashlib
-import http.server
 import json
 import pathlib
 import sys
-import threading
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
@@ -20,7 +17,7 @@ import disk  # noqa: E402
 import small_cd  # noqa: E402
 from api import Api  # noqa: E402
 from harness import STEADY, Case, main, run  # noqa: E402
-from terraform import Workspace  # noqa: E402
+from terraform import Workspace, serve_directory  # noqa: E402
 
 HIDDEN = "the cluster never shows a secret, so only `diff --compare` confirms its value"
 # For each key that is not tested in full: the steps that are left out, and why. Without "create", nothing is tested.
@@ -31,6 +28,7 @@ EXCEPTIONS = {
     "vm.env": ("export", HIDDEN),
     "vm.password_hash": ("export warning", HIDDEN + "; the trash erases it, so its drift is ignored"),
     "vm.user_data": ("export warning", HIDDEN + "; the trash erases it, so its drift is ignored"),
+    "vm.skip_cloud_init_check": ("create", "it is not stored; provider_test.py uses it"),
     "policy.secrets": ("export drift", "the cluster can neither show nor compare it"),
     "policy.cluster": ("create", "it needs the backups of another cluster"),
     "image.url": ("export drift", "the checksum identifies an image, so the key matters only when it is added"),
@@ -178,16 +176,6 @@ def keys_of_schema():
 
 
 class EveryKey(Case):
-    def serve(self):
-        class Quiet(http.server.SimpleHTTPRequestHandler):
-            def log_message(self, *_):
-                pass
-        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=self.directory))
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.server_close)
-        self.addCleanup(server.shutdown)
-        return f"http://127.0.0.1:{server.server_port}"
-
     def start(self):
         nodes = self.cluster(3, "--backend", "qemu", "--backend", "process", "--memory", "64G", "--label", "zone=a",
                              *STEADY)
@@ -262,7 +250,7 @@ class EveryKey(Case):
         everything = list(keys_of_schema())
         rows = {*EXCEPTIONS, *(f"{noun}.{name}" for noun in VALUES for name in VALUES[noun])}
         self.assertEqual(rows - {key.title for key in everything}, set())
-        self.keys, url = [key for key in everything if key.has("create")], self.serve()
+        self.keys, url = [key for key in everything if key.has("create")], serve_directory(self)
         for number, key in enumerate(self.keys, 100):
             key.choose_values({"@N": str(number), "@DIR": str(self.directory), "@URL": url})
         self.start()

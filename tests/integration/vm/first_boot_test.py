@@ -2,6 +2,8 @@
 """Tests a QEMU guest through its console: the configuration that it finds at first boot, and the changes that `vm set`
 applies immediately or at the next start. It boots the guest from scripts/guest under emulation.
 """
+import base64
+import gzip
 import itertools
 import json
 import pathlib
@@ -16,6 +18,7 @@ import urllib.request
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
+from api import Api  # noqa: E402
 from harness import BIN, Case, environment, eventually, free_port, full, main  # noqa: E402
 
 BOOT_SECONDS = 180  # the guest is emulated, and the machine may be busy
@@ -27,6 +30,44 @@ def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
         raise unittest.SkipTest("qemu-system-x86_64 is not installed")
     guests.make()
+
+
+class UserData(Case):
+    def test_only_new_data_is_checked_and_it_reaches_the_seed_unchanged(self):
+        cluster = self.cluster(1, "--backend", "qemu")
+        packed, talos = gzip.compress(b"#cloud-config\npackages: [jq]\n"), b"version: v1alpha1\r\nmachine: {}\r\n"
+        for name, data in (("packed", packed), ("talos", talos), ("other", talos + b"debug: true\n"),
+                           ("halts", b"\xfa\xf4\xeb\xfd".ljust(510, b"\0") + b"\x55\xaa")):
+            (self.directory / name).write_bytes(data)
+        cluster.ok("image", "add", "halts", str(self.directory / "halts"))
+        small = {"image": "halts", "memory": "32M"}
+
+        def hint(verb, file, *flags):
+            answer = cluster.ctl("vm", verb, "talos", "--user-data", str(self.directory / file), *flags)[1]
+            return answer.get("error", {}).get("hint", "accepted")
+        flags = ("--image", "halts", "--memory", "32M", "--stopped")
+        for more in ((), ("--if-missing",)):
+            self.assertIn("--skip-cloud-init-check", hint("create", "talos", *flags, *more))
+        self.assertEqual([hint("create", "talos", *flags, "--skip-cloud-init-check"), hint("set", "talos"),
+                          hint("create", "talos", *flags, "--if-missing")], ["accepted"] * 3)
+        self.assertIn("--skip-cloud-init-check", hint("set", "other"))
+        cluster.ok("vm", "create", "copy", "--like", "talos")
+
+        api = Api(cluster[0].url)
+        self.addCleanup(api.close)
+        self.assertEqual(api.post("vm/create", name="http", user_data="#cloud-config\na: *b\n", **small).status, 400)
+        for is_tried in (True, False):
+            api.ok("vm/create", name="http", user_data=base64.b64encode(packed).decode(), dry_run=is_tried, **small)
+        stack = self.directory / "stack.json"
+        for file, state in (("talos", "stopped"), ("packed", "running"), ("packed", "running")):
+            stack.write_text(json.dumps({"vms": {"stack": {**small, "user_data": file, "state": state,
+                                                           "skip_cloud_init_check": file == "talos"}}}))
+            changes = cluster.ok("apply", str(stack), "--yes")["changes"]
+        self.assertEqual(changes, [])
+
+        for name, data in (("copy", talos), ("http", packed), ("stack", packed)):
+            seed = cluster[0].data / f"vms/{cluster.ok('wait', 'vm', name)['id']}/seed.iso"
+            self.assertIn(b"\0" + data + b"\0", seed.read_bytes(), name)
 
 
 class FirstBoot(Case):

@@ -17,6 +17,7 @@
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/imports/text.hpp"
@@ -68,8 +69,10 @@ class import_planner {
     auto flags = inv_;
     // In fill_spec(), --os applies the defaults for a new Windows installation.
     flags.flags.erase("--os");
-    if (auto ok = build::fill_spec(flags, spec_, spec_kind::new_vm); !ok)
-      return tl::unexpected(ok.error());
+    const auto ok = build::fill_spec(flags, spec_, spec_kind::new_vm).and_then([&] {
+      return check_cloud_init_files(flags, spec_);
+    });
+    if (!ok) return tl::unexpected(ok.error());
     out_.report.set_name(spec_.name());
     out_.report.set_source(std::string{source_vm_.kind});
     if (!is_dns_label(spec_.name()))

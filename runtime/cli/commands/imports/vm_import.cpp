@@ -72,7 +72,8 @@ std::span<const flag_spec> import_flags() {
                    flag.name,
                    "--cpu --replicas --os --hardware --tpm --no-tpm --ip "
                    "--node --require --label --tenant --pool --protection --hostname --password "
-                   "--user --ssh-key --password-hash --ssh-password --user-data --network-config"))
+                   "--user --ssh-key --password-hash --ssh-password --user-data --network-config "
+                   "--skip-cloud-init-check"))
         continue;
       out.push_back(flag);
     }

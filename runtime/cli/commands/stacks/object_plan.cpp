@@ -11,6 +11,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/stacks/object_settings.hpp"
+#include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/core/quantities.hpp"
 #include "runtime/cli/core/shapes.hpp"
 
@@ -244,6 +245,22 @@ bool object_plan::has_wanted_addresses(std::string_view key) const {
           has_all_addresses(values_in(assigned_addresses_of(*existing->vm), key), rest));
 }
 
+/// Refuses the new and changed files that a VM's guest would drop.
+build::checked object_plan::check_changed_files() const {
+  settings given;
+  for (const char* key : {"user_data", "network_config"})
+    if (changes(key) && wanted.contains(key)) given[key] = values_in(wanted, key);
+  if (given.empty() || value_in(declared->values, "skip_cloud_init_check") == "true") return {};
+  pb::VmSpec spec;
+  spec.set_image(value_in(wanted, "image"));
+  if (value_in(wanted, "os") == "windows") spec.set_os(pb::OS_WINDOWS);
+  spec.mutable_first_boot()->set_user_data(value_in(given, "user_data"));
+  spec.mutable_first_boot()->set_network_config(value_in(given, "network_config"));
+  return command_for("vm create", id, given).and_then([&](const invocation& inv) {
+    return check_cloud_init_files(inv, spec);
+  });
+}
+
 build::checked object_plan::compare() {
   auto canonical = cached_canonical_values();
   if (!canonical) return tl::unexpected(declared->locate(id, canonical.error()));
@@ -260,6 +277,7 @@ build::checked object_plan::compare() {
   }
   change.set_action(existing == nullptr ? pb::Plan::CREATE : pb::Plan::CHANGE);
   list_settings();
+  if (auto ok = check_changed_files(); !ok) return tl::unexpected(declared->locate(id, ok.error()));
   return existing == nullptr || context.options.compares ? build::checked{} : check_owner();
 }
 
@@ -276,6 +294,7 @@ void object_plan::list_settings() {
     auto& setting = *change.add_settings();
     setting.set_key(key.name);
     setting.set_is_secret(key.is_secret);
+    setting.set_is_omitted(!before.empty() && !declared->values.contains(key.name));
     if (key.is_secret) continue;
     setting.mutable_before()->Add(before.begin(), before.end());
     setting.mutable_after()->Add(after.begin(), after.end());

@@ -99,6 +99,7 @@ class object_plan {
   [[nodiscard]] bool has_wanted_addresses(std::string_view key) const;
   [[nodiscard]] bool may_adopt() const;
   [[nodiscard]] build::checked check_owner();
+  [[nodiscard]] build::checked check_changed_files() const;
   [[nodiscard]] tl::expected<invocation, error> resolved(object_id target, std::string_view command,
                                                          const settings& values) const;
 

@@ -19,6 +19,7 @@
 #include "runtime/base/text/ip_address.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/commands/access/access.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/vm_health.hpp"
@@ -139,7 +140,7 @@ setting_values vm_values(const model::vm_setting& setting, const pb::VmSpec& spe
     case syntax::user_data:
     case syntax::network_config:  // a line break tells a text from the name of a file
       return in_order(model::texts_at(spec, path), [](const std::string& text) {
-        return text.ends_with('\n') ? text : text + "\n";
+        return text.ends_with('\n') || !is_utf8(text) ? text : text + "\n";
       });
     default:
       return in_order(model::texts_at(spec, path), [&](const std::string& text) {

@@ -163,6 +163,7 @@ json plan_json(const pb::Plan& plan) {
                      {"old", texts(setting.before())},
                      {"new", texts(setting.after())},
                      {"secret", setting.is_secret()},
+                     {"omitted", setting.is_omitted()},
                      {"needs_restart", plan_restart_names.at(setting.restart())}});
     const auto kind = change.object().kind();
     changes.push_back({{"action", plan_action_names.at(change.action())},

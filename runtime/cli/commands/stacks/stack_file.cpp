@@ -14,6 +14,7 @@
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/stacks/yaml.hpp"
 #include "runtime/cli/commands/vm/first_boot.hpp"
+#include "runtime/cli/commands/vm/user_data.hpp"
 #include "runtime/cli/core/braces.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/tenant_names.hpp"
@@ -42,6 +43,7 @@ std::string in_lower_case(std::string text) {
 /// Returns true if the value of a key that takes a file is the content, and not the file's name.
 bool is_file_content(const key_spec& key, const std::string& value) {
   if (value.find('\n') != std::string::npos) return true;
+  if (key.name == "user_data") return is_inline_user_data(value);
   if (key.name == "secrets") return value.find('=') != std::string::npos;
   return key.name == "ssh_key" && public_keys(value).has_value();
 }
@@ -248,7 +250,8 @@ class stack_reader {
     if (local_ == nullptr)
       return invalid(node, key.name + ": only the command line reads files",
                      "give the content itself, with a line break at its end");
-    auto content = local_->read(source_->name, *text).and_then(plain_text);
+    auto content = local_->read(source_->name, *text);
+    if (key.name != "user_data") content = content.and_then(plain_text);
     // What was taken for the name of a file may be the secret itself.
     if (!content && key.is_secret)
       return invalid(node, key.name + ": the file cannot be read as text",

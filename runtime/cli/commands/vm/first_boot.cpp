@@ -1,11 +1,8 @@
 #include "runtime/cli/commands/vm/first_boot.hpp"
 
-#include <yaml.h>
-
 #include <algorithm>
 #include <array>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <unordered_set>
 
@@ -18,6 +15,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/commands/vm/user_data.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -87,57 +85,27 @@ bool has_complete_key(std::string_view line) {
   return false;
 }
 
-// ---------------------------------------------------------------- user data
+// ---------------------------------------------------------------- files
 
-bool begins_with_any(std::string_view text, std::initializer_list<std::string_view> all) {
-  return std::ranges::any_of(all, [&](std::string_view begin) { return text.starts_with(begin); });
-}
-
-/// Validates YAML with libyaml. cloud-init's parser is modelled on libyaml, so the guest would
-/// reject the same input.
-checked check_yaml(std::string_view text, std::string_view where = " in its #cloud-config") {
-  yaml_parser_t parser;
-  if (yaml_parser_initialize(&parser) == 0) return {};
-  const std::unique_ptr<yaml_parser_t, decltype(&yaml_parser_delete)> owner{&parser,
-                                                                            &yaml_parser_delete};
-  yaml_parser_set_input_string(&parser, reinterpret_cast<const unsigned char*>(text.data()),
-                               text.size());
-  bool expects_root = false;
-  for (bool more = true; more;) {
-    yaml_event_t event;
-    if (yaml_parser_parse(&parser, &event) == 0)
-      return refuse("is not valid YAML, so the guest would ignore all of it: line " +
-                        std::to_string(parser.problem_mark.line + 1) + ", column " +
-                        std::to_string(parser.problem_mark.column + 1) + ": " +
-                        (parser.problem == nullptr ? "cannot be read" : parser.problem),
-                    "indent with spaces, not tabs; close all brackets and quotes");
-    const auto type = event.type;
-    yaml_event_delete(&event);
-    if (std::exchange(expects_root, false) && type != YAML_MAPPING_START_EVENT &&
-        type != YAML_DOCUMENT_END_EVENT)
-      return refuse("has no settings" + std::string{where},
-                    "write each setting as a line KEY: VALUE");
-    expects_root = type == YAML_DOCUMENT_START_EVENT;
-    more = type != YAML_STREAM_END_EVENT;
-  }
-  return {};
+tl::expected<std::string, error> bytes_of_file(const invocation& i, std::string_view flag,
+                                               const std::string& name) {
+  const auto path = expand_home(name, home_directory());
+  const auto inline_text = i.texts.find(name);
+  const auto bytes = inline_text != i.texts.end() ? inline_text->second : read_named_file(path);
+  if (bytes) return *bytes;
+  return build::at_flag(flag,
+                        make_error(errc::invalid_argument, path + ": " + bytes.error().message));
 }
 
 }  // namespace
 
 tl::expected<std::string, error> text_of_file(const invocation& i, std::string_view flag,
                                               const std::string& name) {
-  const auto path = expand_home(name, home_directory());
-  const auto inline_text = i.texts.find(name);
-  const auto bytes = inline_text != i.texts.end() ? inline_text->second : read_named_file(path);
-  if (!bytes)
-    return build::at_flag(flag,
-                          make_error(errc::invalid_argument, path + ": " + bytes.error().message));
-  auto text = plain_text(*bytes);
-  if (!text)
-    return build::at_flag(
-        flag, {text.error().code, path + " " + text.error().message, text.error().hint, 0});
-  return text;
+  const auto bytes = bytes_of_file(i, flag, name);
+  auto text = bytes.and_then(plain_text);
+  if (!bytes || text) return text;
+  text.error().message = expand_home(name, home_directory()) + " " + text.error().message;
+  return build::at_flag(flag, std::move(text.error()));
 }
 
 tl::expected<std::string, error> plain_text(std::string_view bytes) {
@@ -159,7 +127,7 @@ tl::expected<std::vector<std::string>, error> public_keys(std::string_view text)
     if (line.starts_with("---- BEGIN SSH2"))
       return refuse("has a key that is not in OpenSSH format",
                     "convert the key with `ssh-keygen -i -f FILE`");
-    if (begins_with_any(line, {"-----BEGIN", "PuTTY-User-Key-File"}))
+    if (line.starts_with("-----BEGIN") || line.starts_with("PuTTY-User-Key-File"))
       return refuse("is a private key", "use the public key, usually FILE.pub");
     if (!has_complete_key(line))
       return refuse("has no complete public key in line " + std::to_string(number),
@@ -169,18 +137,6 @@ tl::expected<std::vector<std::string>, error> public_keys(std::string_view text)
   if (out.empty())
     return refuse("has no public key", "create a key with `ssh-keygen`, and use its .pub file");
   return out;
-}
-
-checked check_user_data(std::string_view text) {
-  const auto first = text.substr(0, text.find('\n'));
-  if (first.starts_with("#cloud-config") && first.find("archive") == std::string_view::npos)
-    return check_yaml(text);
-  if (begins_with_any(
-          text, {"#!", "#cloud-config-archive", "#cloud-boothook", "#include", "#part-handler",
-                 "## template: jinja", "Content-Type:", "MIME-Version:"}))
-    return {};
-  return refuse("does not start with a line that cloud-init recognizes",
-                "start the file with #cloud-config, #! for a script, or a MIME header");
 }
 
 checked put_ssh_keys(const invocation& i, pb::FirstBoot& to) {
@@ -211,30 +167,40 @@ checked put_user_data(const invocation& i, pb::FirstBoot& to) {
   if (sets("--user") || sets("--password-hash") || i.has("--ssh-password"))
     return refuse("--user-data cannot be combined with --user, --password-hash or --ssh-password",
                   "define the user under `users:` in the user data, or omit --user-data");
-  const auto text = text_of_file(i, "--user-data", *name);
-  if (!text) return tl::unexpected(text.error());
-  if (auto ok = check_user_data(*text); !ok) {
-    ok.error().message = *name + " " + ok.error().message;
-    return build::at_flag("--user-data", std::move(ok.error()));
-  }
-  to.set_user_data(*text);
-  return {};
+  return bytes_of_file(i, "--user-data", *name).map([&](const std::string& bytes) {
+    to.set_user_data(stored_user_data(bytes));
+  });
 }
 
 checked put_network_config(const invocation& i, pb::FirstBoot& to) {
-  const auto name = *i.value("--network-config");
-  const auto text = text_of_file(i, "--network-config", name);
-  if (!text) return tl::unexpected(text.error());
-  auto ok = check_yaml(*text, {});
-  if (ok && text->find("version") == std::string::npos &&
-      text->find("disabled") == std::string::npos)
-    ok = refuse("has no version, so cloud-init would ignore it", "begin it with `version: 2`");
-  if (!ok) {
-    ok.error().message = name + " " + ok.error().message;
-    return build::at_flag("--network-config", std::move(ok.error()));
-  }
-  to.set_network_config(*text);
-  return {};
+  return text_of_file(i, "--network-config", *i.value("--network-config"))
+      .map([&](const std::string& text) { to.set_network_config(text); });
+}
+
+bool has_cloud_init_file(const invocation& i) {
+  return i.has("--user-data") || i.has("--network-config");
+}
+
+checked check_cloud_init_files(const invocation& i, const pb::VmSpec& given,
+                               const pb::VmSpec& before) {
+  if (i.has(skip_cloud_init_check.name)) return {};
+  const auto os = i.has("--os") || given.os() == pb::OS_WINDOWS ? given.os() : before.os();
+  const auto reader =
+      seed_reader_of(os == pb::OS_WINDOWS, given.image().empty() ? before.image() : given.image());
+  const auto judge = [&](const char* flag, const std::string& data, const std::string& old,
+                         decltype(&check_user_data) check) -> checked {
+    auto ok = i.has(flag) && (data != old || data.empty()) ? check(data, reader) : checked{};
+    if (ok) return ok;
+    ok.error().message = *i.value(flag) + " " + ok.error().message;
+    ok.error().hint += "; for a guest with another reader, add --skip-cloud-init-check";
+    return build::at_flag(flag, std::move(ok.error()));
+  };
+  const auto& next = given.first_boot();
+  const auto& old = before.first_boot();
+  return judge("--user-data", next.user_data(), old.user_data(), check_user_data).and_then([&] {
+    return judge("--network-config", next.network_config(), old.network_config(),
+                 check_network_config);
+  });
 }
 
 std::string first_boot_text(const pb::VmSpec& spec) {

@@ -10,8 +10,15 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/resource.hpp"
+#include "runtime/model/vm_settings.hpp"
 
 namespace blixard::cli {
+
+/// It is not stored, because only new and changed files are checked.
+inline constexpr flag_spec skip_cloud_init_check{
+    .name = "--skip-cloud-init-check",
+    .help = "pass on --user-data and --network-config unchecked, as for Talos or Ignition",
+    .group = model::groups::login};
 
 /// These parse --ssh-key and --user-data, and read the files that the flag names.
 [[nodiscard]] build::checked put_ssh_keys(const invocation& i, pb::FirstBoot& to);
@@ -33,9 +40,12 @@ namespace blixard::cli {
 /// truncated or in another format. Does no I/O.
 [[nodiscard]] tl::expected<std::vector<std::string>, error> public_keys(std::string_view text);
 
-/// Rejects user data that cloud-init would silently ignore: data of an unknown type, and a
-/// #cloud-config that is not valid YAML. Does no I/O.
-[[nodiscard]] build::checked check_user_data(std::string_view text);
+[[nodiscard]] bool has_cloud_init_file(const invocation& i);
+
+/// Refuses the files of --user-data and --network-config if the guest would drop them
+/// (user_data.hpp). `given` has their contents. A file that `before` has already is accepted.
+[[nodiscard]] build::checked check_cloud_init_files(const invocation& i, const pb::VmSpec& given,
+                                                    const pb::VmSpec& before = {});
 
 /// Returns text such as "host web, user alice, 2 keys". Empty if there are no first-boot settings.
 [[nodiscard]] std::string first_boot_text(const pb::VmSpec& spec);

@@ -12,6 +12,7 @@
 #include "messages/domain/vm_job.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/commands/vm/same_vm.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
@@ -66,7 +67,9 @@ checked validate_batch(const invocation& i) {
     one.args = {name};
     if (auto ok = check_vm(one); !ok) return ok;
   }
-  return spec_from_flags(one, {}).map([](const pb::VmSpec&) {});
+  return spec_from_flags(one, {}).and_then([&](const pb::VmSpec& spec) {
+    return i.has("--if-missing") ? checked{} : check_cloud_init_files(i, spec);
+  });
 }
 
 result create_request(const pb::VmSpec& spec, const invocation& i, const request_context& c) {
@@ -123,9 +126,7 @@ class vm_creation final : public procedure {
         if (got.ok() || is_transient_failure(got) || got.failure.code == errc::permission_denied ||
             !inv_.has("--if-missing"))
           return finish_with(std::move(got));
-        rejection_ = std::move(got);
-        stage_ = stage::fetch_existing;
-        return send_one(vm_show_request(inv_.args[0]));
+        return fetch_existing(std::move(got));
       case stage::fetch_existing:
         return finish_with(compare_with_existing(std::move(got)));
     }
@@ -194,9 +195,18 @@ class vm_creation final : public procedure {
     return send_create(spec, now);
   }
 
+  task::step fetch_existing(command_result rejection) {
+    rejection_ = std::move(rejection);
+    stage_ = stage::fetch_existing;
+    return send_one(vm_show_request(inv_.args[0]));
+  }
+
   task::step send_create(const pb::VmSpec& spec, task_clock now) {
     stage_ = stage::create;
     spec_ = spec;
+    if (const auto ok = check_cloud_init_files(inv_, spec); !ok)
+      return inv_.has("--if-missing") ? fetch_existing(result_of(ok.error()))
+                                      : finish_with(ok.error());
     request_context c;
     c.now_ms = now.wall_ms;
     c.client = op_.client;
@@ -271,7 +281,8 @@ result build::vm_create(const invocation& i, const request_context& c) {
 std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {
   if (is_vm_batch(plan.inv))
     return validate_batch(plan.inv) ? make_several(plan) : std::make_unique<vm_creation>(plan);
-  if (!plan.inv.has("--like") && !plan.inv.has("--if-missing")) return nullptr;
+  if (!plan.inv.has("--like") && !plan.inv.has("--if-missing") && !has_cloud_init_file(plan.inv))
+    return nullptr;
   return std::make_unique<vm_creation>(plan);
 }
 

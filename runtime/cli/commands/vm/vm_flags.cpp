@@ -10,6 +10,7 @@
 #include "messages/domain/objects.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "runtime/base/text/ipv4.hpp"
+#include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/commands/vm/vm_windows.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/procedure.hpp"
@@ -93,6 +94,7 @@ flag_list make_create_flags() {
     out.add(setting, spec_kind::new_vm);
     if (setting.clear.in_create) out.add(setting.clear, setting);
   }
+  out.add(skip_cloud_init_check);
   out.add(flag_spec{.name = "--cold",
                     .help = "boot normally, even if --image is a snapshot with saved memory",
                     .group = model::groups::start});
@@ -116,6 +118,7 @@ flag_list make_set_flags() {
     out.add(setting.remove, setting);
     out.add(setting.clear, setting);
   }
+  out.add(skip_cloud_init_check);
   out.add(flag_spec{
       .name = "--renew-keys",
       .help = "add Microsoft's 2023 secure boot keys; BitLocker then asks for its recovery key",

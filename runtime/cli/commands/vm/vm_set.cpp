@@ -6,6 +6,7 @@
 
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/commands/vm/vm_flags.hpp"
 #include "runtime/cli/commands/vm/vm_network.hpp"
@@ -85,9 +86,10 @@ class vm_update final : public procedure {
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock now) override {
-    const auto validated = inv_.spec->build(inv_, context(now));
-    if (!validated) return finish_with(validated.error());
-    if (!changes_guest_settings(inv_)) return set(now);
+    if (!changes_guest_settings(inv_) && !has_cloud_init_file(inv_)) return set(now);
+    auto built = build_vm_set(inv_);
+    if (!built) return finish_with(built.error());
+    request_ = std::move(*built);
     stage_ = stage::find_vm;
     return show();
   }
@@ -98,6 +100,8 @@ class vm_update final : public procedure {
       case stage::find_vm:
         if (!got.ok()) return finish_with(std::move(got));
         before_ = got.answer->vm();
+        if (const auto ok = check_cloud_init_files(inv_, request_.spec(), before_.spec()); !ok)
+          return finish_with(ok.error());
         return set(now);
       case stage::set:
         if (!got.ok()) return finish_with(std::move(got));
@@ -125,7 +129,10 @@ class vm_update final : public procedure {
 
   task::step set(task_clock now) {
     stage_ = stage::set;
-    return send_one(inv_.spec->build(inv_, context(now)));
+    if (!request_.has_spec()) return send_one(inv_.spec->build(inv_, context(now)));
+    pb::Command command;
+    *command.mutable_vm_set() = request_;
+    return send_one(propose(frame_kind::command, command, context(now)));
   }
 
   /// Polls until the node has reported which changes it could apply to the running VM, or the poll
@@ -159,7 +166,8 @@ class vm_update final : public procedure {
   const std::uint32_t timeout_ms_;
   const operation_id op_;
   stage stage_ = stage::set;
-  pb::Vm before_;  // only if it is needed
+  pb::Vm before_;      // only if it is needed
+  pb::VmSet request_;  // likewise; a file such as a pipe can be read only once
   command_result update_result_;
   std::uint32_t polls_ = 0;
 };

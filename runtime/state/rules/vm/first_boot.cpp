@@ -1,6 +1,6 @@
 // Validates a VM's first-boot settings: the host name, user, SSH keys, password hash and user data
-// must be acceptable to cloud-init and the guest. Clients check that the user data is YAML
-// (runtime/cli/commands/vm/first_boot.cpp).
+// must be acceptable to cloud-init and the guest. Clients check the content of the user data
+// (runtime/cli/commands/vm/user_data.hpp).
 #include <algorithm>
 #include <string_view>
 

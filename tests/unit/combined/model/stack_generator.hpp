@@ -177,6 +177,10 @@ class stack_generator {
       stack[vm / "disconnect"] = stack[vm].value("network", "");
       used.emplace("vms", "disconnect");
     }
+    if (const json::json_pointer vm{"/vms/v1"}; stack.contains(vm)) {
+      stack[vm / "skip_cloud_init_check"] = stack.contains(vm / "user_data");
+      used.emplace("vms", "skip_cloud_init_check");
+    }
     if (const json::json_pointer rule{"/rules/r1"};
         stack.contains(rule / "to_address") && !stack.contains(rule / "deny")) {
       stack[rule / "host_access"] = true;

@@ -257,6 +257,18 @@ TEST_F(stacks, no_change_loses_a_secret_that_the_file_omits) {
   EXPECT_EQ(c.f.vm("box").spec().first_boot().user_data(), "");
 }
 
+TEST_F(stacks, user_data_is_checked_only_if_it_is_new_or_changed) {
+  const std::string text = "vms: {box: {state: stopped, user_data: \"#cloud-config\\na: *b\\n\"}}";
+  expect_refused("apply", text, {"user_data", "line 2", "add skip_cloud_init_check"});
+  expect_applied("apply", edited(text, "state:", "skip_cloud_init_check: true, state:"));
+  EXPECT_EQ(c.f.vm("box").spec().first_boot().user_data(), "#cloud-config\na: *b\n");
+  expect_applied("apply", edited(text, "state:", "priority: 3, state:"));
+  for (const char* line : {"apply", "diff --compare"})
+    expect_refused(line, edited(text, "*b", "*c"), {"line 2"});
+  expect_applied("apply", edited(text, "*b", "b"));
+  expect_refused("apply", "vms: {box: {network_config: \"version: *b\\n\"}}", {"line 1"});
+}
+
 TEST_F(stacks, prune_spares_what_another_stack_has_adopted_since_the_plan) {
   c.while_asking = [&] {
     c.f.run(from_text<pb::Command>(

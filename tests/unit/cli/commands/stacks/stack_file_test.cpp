@@ -70,8 +70,11 @@ TEST(stack_files, profiles_and_the_tenant_apply_to_all_files) {
 }
 
 TEST(stack_files, only_a_client_resolves_files_and_variables) {
-  EXPECT_EQ(declared_in("vms: {a: {append: '${SET} $${SET} $6$', user_data: init}}"),
-            "vm a append:a ${B} ${SET} $6$ user_data:init of a.yaml\n\n");
+  EXPECT_EQ(declared_in("vms: {a: {append: '${SET} $${SET} $6$', network_config: init}}"),
+            "vm a append:a ${B} ${SET} $6$ network_config:init of a.yaml\n\n");
+  EXPECT_EQ(declared_in("vms: {a: {user_data: init}}"),
+            "vm a user_data:\xEF\xBB\xBFinit of a.yaml\r\n\n")
+      << "it may be binary, so `vm create` converts it";
   for (const char* setting : {"append: '${SET}'", "user_data: /etc/passwd", "ssh_key: [id.pub]"})
     EXPECT_THAT(declared_in({{"document", "vms: {a: {" + std::string{setting} + "}}"}}, false),
                 HasSubstr("only the command line"));

@@ -1,4 +1,4 @@
-// Tests reading SSH keys and cloud-init user data from the files that users supply.
+// Tests reading SSH keys and other text from the files that users supply.
 #include "runtime/cli/commands/vm/first_boot.hpp"
 
 #include <gmock/gmock.h>
@@ -13,7 +13,6 @@ using ::testing::HasSubstr;
 const std::string key =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f";
 
-std::string error_of(const build::checked& c) { return c ? "" : c.error().message; }
 std::string key_error_of(std::string_view text) {
   const auto keys = public_keys(text);
   return keys ? "" : keys.error().message;
@@ -43,19 +42,6 @@ TEST(first_boot, text_that_is_not_utf8_is_rejected) {
     ASSERT_FALSE(text) << *text;
     EXPECT_EQ(text.error().message, "is not UTF-8");
   }
-}
-
-TEST(first_boot, user_data_that_the_guest_would_ignore_is_rejected) {
-  EXPECT_EQ(error_of(check_user_data("#cloud-config\n")), "");
-  EXPECT_EQ(error_of(check_user_data("#cloud-config\npackages: [vim]\nruncmd:\n - ls\n")), "");
-  EXPECT_EQ(error_of(check_user_data("#!/bin/sh\necho '\t'\n")), "");
-  EXPECT_EQ(error_of(check_user_data("Content-Type: multipart/mixed; boundary=x\n")), "");
-  EXPECT_THAT(error_of(check_user_data("#cloud-config\nusers:\n\t- me\n")), HasSubstr("line 3"));
-  EXPECT_THAT(error_of(check_user_data("#cloud-config\nusers: [me\n")),
-              HasSubstr("not valid YAML"));
-  EXPECT_THAT(error_of(check_user_data("#cloud-config\n- a\n- b\n")), HasSubstr("no settings"));
-  EXPECT_THAT(error_of(check_user_data("packages: [vim]\n")),
-              HasSubstr("does not start with a line"));
 }
 
 }  // namespace
