@@ -1,5 +1,6 @@
-// The client of the HTTP API. It repeats a request on the next endpoint while the outcome is
-// unknown or the cluster has no leader, so callers must send only what can be repeated.
+// The client of the HTTP API. It keeps to an endpoint that works. While the outcome of a request is
+// unknown or the cluster has no leader, it looks for another one and repeats the request, so callers
+// must send only what can be repeated.
 package main
 
 import (
@@ -14,7 +15,9 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +27,7 @@ import (
 const (
 	retryWindow      = 30 * time.Second // from the first failure; longer than an election
 	retryPause       = 300 * time.Millisecond
+	searchHeadStart  = 300 * time.Millisecond // of each endpoint over the next one
 	probeInterval    = 5 * time.Second
 	probeTimeout     = 10 * time.Second
 	responseMaxBytes = 256 << 20
@@ -77,8 +81,9 @@ type client struct {
 	endpoints []string
 	token     string
 	http      http.Client
-	current   atomic.Int64 // counts the changes of endpoint
-	isDown    atomic.Bool  // a request has used up retryWindow, so the next ones need not
+	search    sync.Mutex
+	current   *string     // the endpoint in use; another pointer after each search
+	isDown    atomic.Bool // a request has used up retryWindow, so the next ones need not
 }
 
 type request struct {
@@ -134,16 +139,16 @@ func (c *client) call(ctx context.Context, r request, result any) error {
 		return errors.New("the provider is not configured")
 	}
 	started, firstFailure := time.Now(), time.Time{}
+	var endpoint *string
 	for attempt := 1; ; attempt++ {
-		turn := c.current.Load()
-		mayRetry, err := c.sendWatched(ctx, c.endpoints[int(turn)%len(c.endpoints)], r, result)
+		endpoint = c.endpointAfter(ctx, endpoint)
+		mayRetry, err := c.sendWatched(ctx, *endpoint, r, result)
 		// A command that has waited this long for a guest would only wait again.
 		hasWaited := codeOf(err) == "timeout" && time.Since(started) > retryWindow
 		if !mayRetry || hasWaited || ctx.Err() != nil {
 			c.isDown.Store(false)
 			return err
 		}
-		c.current.CompareAndSwap(turn, turn+1)
 		if attempt == 1 {
 			firstFailure = time.Now()
 		}
@@ -153,6 +158,48 @@ func (c *client) call(ctx context.Context, r request, result any) error {
 		}
 		time.Sleep(retryPause)
 	}
+}
+
+// endpointAfter returns the endpoint in use, after a search if that is the one that has failed.
+// Terraform starts the provider anew for each plan and apply, so the first request searches too.
+func (c *client) endpointAfter(ctx context.Context, failed *string) *string {
+	c.search.Lock()
+	defer c.search.Unlock()
+	if c.current == failed {
+		next := 0
+		if failed != nil {
+			next = slices.Index(c.endpoints, *failed) + 1
+		}
+		c.current = new(c.firstThatWorks(ctx, slices.Concat(c.endpoints[next:], c.endpoints[:next])))
+	}
+	return c.current
+}
+
+// firstThatWorks does not wait for a node that hangs or has no leader. If none works, it returns the
+// first, whose error the request then reports.
+func (c *client) firstThatWorks(ctx context.Context, endpoints []string) string {
+	if len(endpoints) == 1 || c.isDown.Load() {
+		return endpoints[0]
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	answers := make(chan string, len(endpoints))
+	for i, one := range endpoints {
+		go func() {
+			sleep(ctx, time.Duration(i)*searchHeadStart)
+			mayRetry, err := c.send(ctx, one, request{method: http.MethodGet, path: "whoami"}, nil)
+			if mayRetry || (err != nil && codeOf(err) == "") {
+				one = ""
+			}
+			answers <- one
+		}()
+	}
+	for range endpoints {
+		if one := <-answers; one != "" {
+			return one
+		}
+	}
+	return endpoints[0]
 }
 
 // sendWatched gives up if the node stops answering other requests. A fixed timeout cannot tell

@@ -43,19 +43,19 @@ func (r *objectResource) takeDisks(notes *sync.Map, o object) (disks []object) {
 	return disks
 }
 
-func (r *objectResource) ofDisks() *objectResource {
-	at := slices.IndexFunc(generated.Resources, func(k *kind) bool { return k.Noun == "disk" })
+func (r *objectResource) ofKind(noun string) *objectResource {
+	at := slices.IndexFunc(generated.Resources, func(k *kind) bool { return k.Noun == noun })
 	return &objectResource{generated.Resources[at], r.blixard}
 }
 
 // reattach leaves a disk alone that has been deleted or attached elsewhere in the meantime.
 func (r *objectResource) reattach(ctx context.Context, disk object, vm string) error {
-	declared, err := r.ofDisks().export(ctx, disk)
+	declared, err := r.ofKind("disk").export(ctx, disk)
 	if err != nil || declared["vm"] != nil {
 		return ignoring(err, "not_found")
 	}
 	declared["vm"] = vm
-	return r.ofDisks().apply(ctx, declared)
+	return r.ofKind("disk").apply(ctx, declared)
 }
 
 // checkDeletion refuses to delete what is protected, and to lose data without delete_data.
@@ -99,7 +99,7 @@ func (r *objectResource) tryDeletion(ctx context.Context, vm object, flag string
 
 func (r *objectResource) Delete(ctx context.Context, in resource.DeleteRequest, out *resource.DeleteResponse) {
 	prior := decodeObject(in.State.Raw)
-	if found, err := r.compare(ctx, prior); report(&out.Diagnostics, err) || found.Action == "create" {
+	if found, err := r.compare(ctx, withoutUserData(prior)); report(&out.Diagnostics, err) || found.Action == "create" {
 		return
 	}
 	// The plan has not checked a tainted resource, and the cluster may have changed since.
@@ -138,7 +138,7 @@ func (r *objectResource) deleteVM(ctx context.Context, vm object) error {
 			r.disks.detached.Store(objectID{tenantOf(vm), disk.Name}, idOf(vm))
 		}
 	}
-	disks := r.ofDisks()
+	disks := r.ofKind("disk")
 	for _, disk := range r.takeDisks(&r.disks.held, vm) {
 		r.disks.detached.Delete(idOf(disk))
 		if err := ignoring(r.api.post(ctx, disks.DeletePath, disks.parameters(disk), nil), "not_found"); err != nil {

@@ -21,7 +21,9 @@ import (
 const providerAddress = "blixard.internal/blixard/blixard"
 
 func main() {
-	create := func() provider.Provider { return &blixard{} }
+	create := func() provider.Provider {
+		return &blixard{usage: usageNotes{remains: map[string]bool{}, blocking: map[string]error{}}}
+	}
 	options := providerserver.ServeOpts{Address: providerAddress}
 	if err := providerserver.Serve(context.Background(), create, options); err != nil {
 		log.Fatal(err)
@@ -33,6 +35,7 @@ type blixard struct {
 	api   client
 	disks diskHandover
 	notes planNotes
+	usage usageNotes
 }
 
 func (*blixard) Metadata(_ context.Context, _ provider.MetadataRequest, out *provider.MetadataResponse) {

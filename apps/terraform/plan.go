@@ -23,20 +23,26 @@ func (r *objectResource) ModifyPlan(ctx context.Context, in resource.ModifyPlanR
 		prior: decodeObject(in.State.Raw), next: decodeObject(in.Plan.Raw)}
 	imported, _ := in.Private.GetKey(ctx, importedKey)
 	p.isImported = imported != nil
-	if in.Plan.Raw.Equal(in.State.Raw) {
+	if !in.Plan.Raw.Equal(in.State.Raw) && report(&out.Diagnostics, p.plan(ctx)) {
 		return
 	}
-	if p.prior == nil || r.Noun == "network" || r.Noun == "quota" {
-		r.notes.prepared.Store(text(p.next, "name"), true)
+	if p.prior != nil {
+		remains := p.next != nil && len(out.RequiresReplace) == 0
+		report(&out.Diagnostics, r.usage.noteFate(r.label(p.prior), remains))
+	}
+}
+
+func (p *planner) plan(ctx context.Context) error {
+	if p.prior == nil || p.Noun == "network" || p.Noun == "quota" {
+		p.notes.prepared.Store(text(p.next, "name"), true)
 	}
 	switch {
 	case p.next == nil:
-		report(&out.Diagnostics, p.planDeletion(ctx))
+		return p.planDeletion(ctx)
 	case p.prior == nil:
-		report(&out.Diagnostics, p.planCreation(ctx))
-	default:
-		report(&out.Diagnostics, p.planChange(ctx))
+		return p.planCreation(ctx)
 	}
+	return p.planChange(ctx)
 }
 
 type planner struct {
@@ -52,6 +58,9 @@ func (p *planner) planDeletion(ctx context.Context) error {
 	if err := p.checkDeletion(ctx, p.prior); err != nil {
 		return ignoring(err, "not_found", "permission_denied")
 	}
+	if err := p.checkUnused(ctx, p.prior); err != nil {
+		return err
+	}
 	var tried dryRun
 	parameters := p.parameters(p.prior)
 	parameters["dry_run"] = true
@@ -62,6 +71,17 @@ func (p *planner) planDeletion(ctx context.Context) error {
 	}
 	p.warnOfConsequences("deleting", tried.consequences)
 	return nil
+}
+
+// checkUnused is for an object that is deleted or replaced.
+func (p *planner) checkUnused(ctx context.Context, o object) error {
+	users := map[string][]string{"network": {"vm", "rule", "service"}, "image": {"vm"}}[p.Noun]
+	parameters := p.parameters(o)
+	parameters["dry_run"] = true
+	if users == nil || codeOf(p.api.post(ctx, p.DeletePath, parameters, nil)) != "invalid_state" {
+		return nil
+	}
+	return p.checkUsers(ctx, o, "deleted or replaced", users...)
 }
 
 func (p *planner) warnOfConsequences(doing string, sentences []string) {
@@ -79,6 +99,8 @@ func (p *planner) planCreation(ctx context.Context) error {
 	if found.Action == "create" {
 		_, refused := p.tryOut(ctx, p.next, object{})
 		p.warnOf(refused)
+	} else if err == nil { // nothing else shows the replacement of a tainted resource
+		return p.checkUnused(ctx, p.next)
 	}
 	return ignoring(err, "permission_denied") // the plan may also grant the role
 }
@@ -176,6 +198,10 @@ func (p *planner) planUpdate(ctx context.Context, declared object, found change)
 	tried, err := p.tryOut(ctx, declared, object{"restart": mayRestart})
 	if codeOf(err) == "invalid_state" && p.Noun == "vm" && p.isKnown {
 		return err
+	}
+	// On a LAN, only some addresses may be in the way, and the plan may delete the VMs that have them.
+	if codeOf(err) == "invalid_state" && p.Noun == "network" && found.has("subnet") && p.prior["bridge"] == nil {
+		return p.checkUsers(ctx, p.prior, "given another subnet", "vm")
 	}
 	p.warnOf(err)
 	p.warnOfConsequences("changing", tried.consequences)

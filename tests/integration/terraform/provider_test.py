@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """Runs the manual's example with real OpenTofu and Terraform, and checks that no plan destroys data by surprise."""
+import hashlib
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 import sys
 
@@ -11,7 +13,7 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import caching_guest  # noqa: E402
 import small_cd  # noqa: E402
 from harness import BIN, TIMEOUT, Case, eventually, full, main, run, without_init  # noqa: E402
-from terraform import OPENTOFU, TERRAFORM, Workspace  # noqa: E402
+from terraform import OPENTOFU, TERRAFORM, Workspace, serve_directory  # noqa: E402
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl ops"
 # This guest counts its boots in the first byte of its named disk, prints "boot N", and halts. It releases no disk.
@@ -400,6 +402,130 @@ class Data(ProviderCase):
         self.assertEqual(len(found["data.blixard_vms.it"]["vms"]), 1)
 
 
+class InUse(ProviderCase):
+    def setUp(self):
+        super().setUp()
+        self.start(1, "--backend", "qemu")
+        self.add_image("one")
+        self.work = self.workspace()
+
+    def assert_refused(self, text, *flags):
+        said = " ".join(self.work.run("plan", *flags, code=1).split())
+        self.assertRegex(said, f"Error: {text}.*take two applies")
+
+    def test_a_network_is_removed_in_the_two_applies_that_the_plan_asks_for(self):
+        work = self.work
+        old = work.resources["blixard_network.old"] = {"subnet": "10.81.0.0/24"}
+        vm = work.resources["blixard_vm.v"] = {**GUEST, "state": "stopped", "network": ["${blixard_network.old.name}"]}
+        work.apply()
+        work.resources = {"blixard_network.new": {"subnet": "10.82.0.0/24"}, "blixard_vm.v": vm}
+        vm["network"] = ["${blixard_network.new.name}"]
+        self.assert_refused("network old cannot be deleted or replaced while it is in use by vm v")
+        work.resources["blixard_network.old"] = old
+        work.apply()
+        del work.resources["blixard_network.old"]
+        work.apply()
+        self.assertEqual([self.names("network", "networks"), self.vm("v")["nics"][0]["network"]],
+                         [["default", "new"], "new"])
+
+    @full
+    def test_every_user_of_a_network_is_in_the_way_unless_it_goes_first(self):
+        work, name = self.work, "${blixard_network.n.name}"
+        network = work.resources["blixard_network.n"] = {"subnet": "10.81.0.0/24"}
+        vm = work.resources["blixard_vm.v"] = {**GUEST, "network": [name]}
+        work.apply()
+        for edit, refusal in (({"name": "m"}, "deleted or replaced"), ({"subnet": "10.82.0.0/24"}, "given another")):
+            work.resources["blixard_network.n"] = {**network, **edit}
+            self.assert_refused(f"network n cannot be {refusal}.* vm v")
+        work.resources["blixard_network.n"] = network
+        self.assert_refused("network n cannot be deleted", "-replace=blixard_network.n")
+
+        vm["network"] = ["default"]  # the guest stays until it restarts
+        work.apply()
+        del work.resources["blixard_network.n"]
+        self.assert_refused("network n .* vm v")
+        work.resources["blixard_network.n"], vm["network"] = network, [name]
+        work.apply()
+        network["name"] = "m"
+        work.run("taint", "blixard_vm.v")
+        self.assertIn("2 added, 0 changed, 2 destroyed", work.apply())
+
+        del work.resources["blixard_vm.v"]
+        network.update(name="lan", bridge="br0", floating=["10.81.0.192/27"], firewall="on")
+        work.resources["blixard_service.s"] = {"select": {"a": "1"}, "publish": ["80:80"], "network": name}
+        work.apply()
+        network["bridge"] = "br1"
+        self.assert_refused("network lan .* service s")
+        network["name"] = "lan2"  # the service is replaced with it
+        work.resources["blixard_rule.r"] = {"network": name}
+        work.apply()
+        network["name"] = "lan3"
+        self.assert_refused("network lan2 .* rule r")
+        network["name"] = "lan2"
+        self.assertNotIn("in use", work.run("plan", "-destroy"))
+
+        self.ok("vm", "create", "other", "--stopped", "--network", "lan2")
+        self.assertIn("network lan2 is in use by vm other", work.run("plan", "-destroy"))
+        self.assertIn("--network NET", work.apply("-destroy", code=1))
+        self.assertEqual(list(work.state()), ["blixard_network.n"])
+
+    @full
+    def test_an_image_is_in_use_in_a_drive_and_until_a_disk_is_made_from_it(self):
+        work = self.work
+        (self.directory / "cd").write_bytes(small_cd.image("cd", small_cd.boot_image(self.directory)))
+        url = serve_directory(self)
+        for name, file in (("base", "one.raw"), ("cd", "cd")):
+            work.resources[f"blixard_image.{name}"] = {
+                "url": f"{url}/{file}", "sha256": hashlib.sha256((self.directory / file).read_bytes()).hexdigest()}
+        self.ok("image", "delete", "one")
+        work.apply()
+        vm = work.resources["blixard_vm.v"] = {**GUEST, "image": "base", "cdrom": ["cd"], "state": "stopped"}
+        work.apply()
+        for name in ("base", "cd"):
+            image = work.resources.pop(f"blixard_image.{name}")
+            self.assert_refused(f"image {name} cannot be deleted or replaced while it is in use by vm v")
+            work.resources[f"blixard_image.{name}"] = image
+        vm.update(cdrom=["none"], state="running")
+        work.apply()
+        work.resources = {"blixard_vm.v": vm}
+        work.apply()
+        self.assertEqual(self.names("image", "images"), [])
+
+    @full
+    def test_a_vm_that_others_refer_to_is_replaced_and_removed(self):
+        work, name = self.work, "${blixard_vm.v.name}"
+        work.resources = {"blixard_vm.v": {**GUEST, "state": "stopped"},
+                          "blixard_vm.later": {**GUEST, "state": "stopped", "after": [name]},
+                          "blixard_disk.d": {"size": "8M", "vm": name},
+                          "blixard_policy.p": {"do": "snapshot", "vm": [name, "${blixard_vm.later.name}"]}}
+        work.apply()
+        work.resources["blixard_vm.v"]["name"] = "w"
+        work.apply()
+        self.assertEqual([self.vm("later")["after"], self.ok("disk", "show", "d")["vm"], work.plan()], [["w"], "w", {}])
+        del work.resources["blixard_vm.v"], work.resources["blixard_vm.later"]["after"]
+        del work.resources["blixard_disk.d"]["vm"], work.resources["blixard_policy.p"]["vm"][0]
+        work.apply()
+        self.assertEqual([self.names("vm", "vms"), work.plan()], [["later"], {}])
+
+    @full
+    def test_user_data_is_checked_in_the_plan_unless_it_is_unchanged(self):
+        work = self.work
+        vm = work.resources["blixard_vm.v"] = {**GUEST, "state": "stopped", "user_data": "#cloud-config\na: *b\n"}
+        work.resources["blixard_vm.packed"] = {**vm, "user_data": '${base64gzip("#cloud-config\\na: b\\n")}'}
+        self.assertIn("skip_cloud_init_check", work.run("plan", code=1))
+        vm["skip_cloud_init_check"] = True
+        work.apply()
+        del vm["skip_cloud_init_check"]
+        self.assertIn("0 added, 1 changed, 0 destroyed", work.apply())
+        self.assertEqual(work.plan(), {})
+        self.delete_vm("v")
+        self.ok("vm", "undelete", "v")
+        vm["priority"] = 7
+        self.assertIn("0 added, 1 changed, 0 destroyed", work.apply())
+        vm["user_data"] += "c: d\n"
+        self.assertIn("not valid YAML", " ".join(work.run("plan", code=1).split()))
+
+
 @full
 class Faults(ProviderCase):
     def start_for_operator(self, size, *flags):
@@ -456,6 +582,16 @@ class Faults(ProviderCase):
         self.nodes.wait_ready().make_leader(self.nodes[1])
         self.nodes[0].suspend()
         self.assertEqual(work.plan(), {})
+
+    def test_no_request_but_a_probe_goes_to_an_endpoint_that_hangs(self):
+        work = self.start_for_operator(1)
+        work.resources["blixard_vm.m"] = {"count": 20, "name": "m${count.index}", "tenant": "shop", "state": "stopped"}
+        hangs = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        work.provider["endpoints"].insert(0, f"http://127.0.0.1:{hangs.getsockname()[1]}")
+        self.assertEqual(len(work.plan()), 20)
+        hangs.settimeout(0)
+        self.assertRegex(self.enterContext(hangs.accept()[0]).recv(100), b"^GET /v1/whoami ")
+        self.assertRaises(BlockingIOError, hangs.accept)
 
     def test_a_migration_and_a_failover_change_nothing(self):
         work = self.start_for_operator(3, "--backend", "qemu")
