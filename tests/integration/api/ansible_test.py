@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Runs the collection in apps/ansible with real ansible-core, against nodes with TLS."""
+"""Runs the collection in apps/ansible with the newest ansible-core and with Debian's, against nodes with TLS."""
 import http.server
 import json
+import os
 import pathlib
 import re
 import socket
 import subprocess
 import sys
+import sysconfig
 import threading
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -28,6 +30,7 @@ class QemuHost(Host):
 
 class AnsibleCase(Case):
     host_type = Host
+    programs = sysconfig.get_path("scripts")  # of tests/requirements.txt
 
     def setUp(self):
         super().setUp()
@@ -42,7 +45,9 @@ class AnsibleCase(Case):
         self.token = self.host.ok("token", "create", "alice")["token"]
         (self.directory / "ca.pem").write_text(self.host.tls("ca.pem"))
         self.env = {"HOME": str(self.directory), "ANSIBLE_REMOTE_TMP": str(self.directory), "LC_ALL": "C.UTF-8",
-                    "ANSIBLE_COLLECTIONS_PATH": str(self.directory / "collections"), "no_proxy": "*"}
+                    "ANSIBLE_COLLECTIONS_PATH": str(self.directory / "collections"), "no_proxy": "*",
+                    "PATH": f"{self.programs}:{os.environ['PATH']}"}
+        self.assertTrue(pathlib.Path(self.programs, "ansible").exists(), "run `scripts/deps integration`")
         self.tool("bash", "-ec", self.blocks("sh")[0], cwd=ROOT)
 
     @staticmethod
@@ -84,6 +89,20 @@ class Manual(AnsibleCase):
         self.assertIn("changed=0", self.tool("bash", "-ec", connect + apply))
         self.assertEqual(sorted(self.tool("bash", "-ec", connect + inventory).split()[2:]),
                          ["web-1.shop", "web-2.shop"])
+        found = json.loads(self.tool("bash", "-ec", connect + "ansible-inventory -i blixard.yml --list"))
+        self.assertEqual([found[group]["hosts"] for group in ("shop_front", "app_shop")],
+                         [["web-1.shop", "web-2.shop"]] * 2)
+        self.assertIn("debian", str(found["_meta"]["hostvars"]["web-1.shop"]["ansible_user"]))
+
+        self.host.ok("vm", "set", "shop/web-1", "--stop-timeout", "1")  # this guest does not shut down
+        self.assertIn("changed=2", self.tool("bash", "-ec", connect + "ansible-playbook pause.yml"))
+        self.assertEqual([vm["phase"] for vm in self.vms().values()], ["stopped", "running"])
+        self.assertIn("before-update", str(self.host.ok("snapshot", "list")))
+
+
+@full
+class ManualWithDebiansAnsible(Manual):
+    programs = "/usr/bin"
 
 
 @full
@@ -94,10 +113,11 @@ class Stack(AnsibleCase):
         self.tenants_token, self.token = self.token, self.host.ok("token", "create", "carol")["token"]
 
     def play(self, *tasks, check=False):
-        """Runs the module once with each set of options, and returns the results. The output is in `self.output`."""
+        """Runs a module once with each set of options, and returns the results. The output is in `self.output`."""
         steps = []
         for options in tasks:
-            steps += [{"blixard.cluster.stack": self.connection(**options), "register": "one", "ignore_errors": True},
+            module = "blixard.cluster.command" if "command" in options else "blixard.cluster.stack"
+            steps += [{module: self.connection(**options), "register": "one", "ignore_errors": True},
                       {"set_fact": {"results": "{{ results | default([]) + [one] }}"}}]
         steps.append({"copy": {"content": "{{ results | to_json }}", "dest": "results.json"}, "check_mode": False})
         (self.directory / "play.json").write_text(
@@ -157,6 +177,40 @@ class Stack(AnsibleCase):
         self.assertNotEqual(self.vms()["web"]["id"], first["id"])
         self.assertIn("\n-disk shop/data", self.output)
 
+    def test_a_document_without_a_name_resets_nothing(self):
+        self.host.ok("vm", "create", "shop/web", "--command", "sleep 600", "--memory", "32M", "--label", "a=b")
+        partial = {"tenant": "shop", "vms": {"web": {"command": "sleep 600", "state": "stopped"}}}
+        refusal = "vm shop/web would lose its memory, label, which the document omits"
+        self.assert_outcomes(self.play({"document": partial}, check=True), refusal)
+        whole = {"tenant": "shop", "vms": {"web": {**SLEEPS, "label": {"a": "c"}}}}
+        self.assert_outcomes(self.play({"document": partial}, {"document": json.dumps(partial)}, {"document": whole}),
+                             refusal, refusal, "changed")
+        self.assertEqual([self.vms()["web"][key] for key in ("memory_bytes", "labels")], [32 << 20, {"a": "c"}])
+
+    def test_a_command_changes_one_thing_and_only_outside_of_check_mode(self):
+        def command(words, **parameters):
+            return {"command": words, "parameters": parameters}
+        self.host.ok("vm", "create", "shop/web", "--command", "sleep 600", "--memory", "32M")
+        self.host.ok("wait", "vm", "shop/web")
+        stop, start = command("vm stop", name="shop/web", wait="stopped"), command("vm start", name="shop/web")
+        label = command("vm set", name="web", tenant="shop", label=["a=b"])
+        tasks = [start, stop, label, command("kv put", key="k", value=SECRET),
+                 command("vm list", tenant="shop", phase="running", stale=False)]
+        before = self.vms()
+        results = self.play(*tasks, command("vm stop", name="shop/nobody"), command("snapshot create", name="web"),
+                            command("snapshot create"), command("vm stop web"), command("vm screen", name="web"),
+                            command("apply", document={}), check=True)
+        self.assert_outcomes(results, "ok", "changed", "changed", "changed", "ok", "nobody", "no parameter 'name'",
+                             "needs the parameter 'vm'", "give only its name", "a file or a stream", "cluster.stack")
+        self.assertEqual([vm["name"] for vm in results[4]["result"]["vms"]], ["web"])
+        self.assertTrue(results[1]["consequences"])
+        self.assertEqual((self.vms(), self.host.ok("kv", "list")["items"]), (before, []))
+
+        self.assert_outcomes(self.play(*tasks, stop, label), "ok", "changed", "changed", "changed", "ok", "ok", "ok")
+        self.assertNotIn(SECRET, self.output)
+        self.assertEqual([self.vms()["web"][key] for key in ("phase", "memory_bytes", "labels")],
+                         ["stopped", 32 << 20, {"a": "b"}])
+
     def test_a_partly_failed_apply_counts_as_changed(self):
         [result] = self.play(self.stack({"good": SLEEPS, "bad": {**SLEEPS, "command": "/nonexistent"}}, timeout=20))
         self.assertEqual((result["failed"], result["changed"]), (True, True))
@@ -208,10 +262,16 @@ class Stack(AnsibleCase):
         self.assertIn("run the task again", result["msg"])
 
     def test_ansible_doc_shows_the_options(self):
-        for kind, name, own in (("module", "stack", "delete_data"), ("inventory", "vms", "plugin")):
+        for kind, name, own in (("module", "stack", "delete_data"), ("module", "command", "parameters"),
+                                ("inventory", "vms", "keyed_groups")):
             shown = json.loads(self.tool("ansible-doc", "--json", "-t", kind, f"blixard.cluster.{name}"))
             self.assertLessEqual({"endpoints", "token", "ca", own},
                                  set(shown[f"blixard.cluster.{name}"]["doc"]["options"]))
+
+
+@full
+class StackWithDebiansAnsible(Stack):
+    programs = "/usr/bin"
 
 
 @full
@@ -259,11 +319,34 @@ class Inventory(AnsibleCase):
         self.assertIn("{{ 6 * 7 }}", self.tool("ansible", "-i", "blixard.yml", "web.shop", "-m", "debug", "-a",
                                                "msg={{ blixard_labels.note }}"))
 
+    def test_a_composed_variable_evaluates_no_label_and_a_mistake_is_an_error(self):
+        self.host.ok("vm", "create", "shop/web", "--command", "sleep 600", "--memory", "32M",
+                     "--label", "note={{ 6 * 7 }}")
+        self.host.ok("wait", "vm", "shop/web")
+
+        def run_with(*words, code=0, **keys):
+            (self.directory / "blixard.yml").write_text(
+                json.dumps({"plugin": "blixard.cluster.vms", **self.connection(), **keys}))
+            out = self.tool(*words, "-i", "blixard.yml", code=code, ANSIBLE_INVENTORY_UNPARSED_FAILED="1")
+            return out + " ".join(self.errors.split())
+        self.assertIn("is {{ 6 * 7 }}", run_with("ansible", "noted", "-m", "debug", "-a", "msg={{ note }}",
+                                                 compose={"note": "'is ' ~ blixard_labels.note"},
+                                                 groups={"noted": "note is defined"}))
+        for keys, error in (({"group": {}}, "unknown key 'group'"),
+                            ({"keyed_groups": [{"key": "blixard_node", "prefx": "n"}]}, "unknown key 'prefx'"),
+                            ({"groups": {"a": "missing == 1"}, "strict": True}, "missing")):
+            self.assertIn(error, run_with("ansible-inventory", "--list", code=1, **keys))
+
     def test_an_error_of_the_cluster_is_shown(self):
         (self.directory / "blixard.yml").write_text(json.dumps({"plugin": "blixard.cluster.vms", **self.connection()}))
         self.host.ok("token", "revoke", "alice")
         self.tool("ansible-inventory", "-i", "blixard.yml", "--list", code=1, ANSIBLE_INVENTORY_UNPARSED_FAILED="1")
         self.assertRegex(" ".join(self.errors.split()), "auto plugin: [^[]*token")
+
+
+@full
+class InventoryWithDebiansAnsible(Inventory):
+    programs = "/usr/bin"
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Documents the options that the module and the inventory share. module_utils/api.py applies their defaults."""
+"""Documents the options that the modules and the inventory share. module_utils/api.py applies their defaults."""
 
 
 class ModuleDocFragment:

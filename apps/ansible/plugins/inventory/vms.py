@@ -5,10 +5,11 @@ Its hosts, groups and variables are those of the script apps/package/ansible-inv
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from typing import Any
 
 from ansible.errors import AnsibleParserError
-from ansible.plugins.inventory import BaseInventoryPlugin
+from ansible.plugins.inventory import BaseInventoryPlugin, Constructable
 from ansible.utils.unsafe_proxy import wrap_var
 
 from ..module_utils.api import Api, ApiError
@@ -24,7 +25,8 @@ description:
     label.
   - The variables are C(blixard_name), C(blixard_tenant), C(blixard_node), C(blixard_labels) and, if the VM has an
     address, C(ansible_host). They are never evaluated as templates.
-extends_documentation_fragment: blixard.cluster.connection
+  - C(compose), C(groups) and C(keyed_groups) add your own variables and groups. An unknown key is an error.
+extends_documentation_fragment: [blixard.cluster.connection, constructed]
 options:
   plugin:
     description: The name of this plug-in.
@@ -36,7 +38,24 @@ EXAMPLES = """
 plugin: blixard.cluster.vms
 endpoints: [https://10.0.0.1:7080, https://10.0.0.2:7080]
 ca: ca.pem
+compose:
+  ansible_user: blixard_labels.login | default('debian')
+groups:
+  balancers: blixard_tenant == 'shop' and blixard_labels.get('role') == 'front'
+keyed_groups:
+  - {key: blixard_labels.env, prefix: env}
 """
+KEYS = {"plugin", "endpoints", "token", "ca", "compose", "groups", "keyed_groups", "strict", "leading_separator",
+        "use_extra_vars"}
+KEYS_OF_KEYED_GROUP = {"key", "prefix", "separator", "parent_group", "default_value", "trailing_separator"}
+
+
+def check_keys(given: Any, known: set[str], place: str) -> None:
+    """Ansible would ignore an unknown key, and then skip the plays for the groups that are missing."""
+    if not isinstance(given, Mapping):
+        raise AnsibleParserError(f"{place} must be a mapping")
+    if unknown := [str(key) for key in given if key not in known]:
+        raise AnsibleParserError(f"{place} has the unknown key '{unknown[0]}'; the keys are {', '.join(sorted(known))}")
 
 
 def variables_of(vm: dict[str, Any], node: str) -> dict[str, Any]:
@@ -55,7 +74,7 @@ def groups_of(vm: dict[str, Any], node: str, is_only_tenant: bool) -> list[str]:
             for group in (tenant, f"node_{node}", *plain_labels, *(f"{tenant}_{label}" for label in labels))]
 
 
-class InventoryModule(BaseInventoryPlugin):
+class InventoryModule(BaseInventoryPlugin, Constructable):
     NAME = "blixard.cluster.vms"
 
     def verify_file(self, path: str) -> bool:
@@ -63,7 +82,9 @@ class InventoryModule(BaseInventoryPlugin):
 
     def parse(self, inventory: Any, loader: Any, path: str, cache: bool = True) -> None:
         super().parse(inventory, loader, path, cache)
-        self._read_config_data(path)
+        check_keys(self._read_config_data(path), KEYS, path)
+        for keyed in self.get_option("keyed_groups") or []:
+            check_keys(keyed, KEYS_OF_KEYED_GROUP, f"an item of keyed_groups in {path}")
         try:
             api = Api(*map(self.get_option, ("endpoints", "token", "ca")))
             nodes = {node["id"]: node["name"] for node in api.items("node")}
@@ -80,3 +101,11 @@ class InventoryModule(BaseInventoryPlugin):
                 inventory.add_host(host, inventory.add_group(group))
             for key, value in variables_of(vm, node).items():
                 inventory.set_variable(host, key, wrap_var(value))  # keeps a user's text from being evaluated
+            self.construct(host)
+
+    def construct(self, host: str) -> None:
+        """Adds the variables and groups that the file asks for. The groups can use those variables."""
+        variables, strict = self.inventory.get_host(host).get_vars(), self.get_option("strict")
+        self._set_composite_vars(self.get_option("compose"), variables, host, strict)
+        self._add_host_to_composed_groups(self.get_option("groups"), variables, host, strict)
+        self._add_host_to_keyed_groups(self.get_option("keyed_groups"), variables, host, strict)

@@ -59,8 +59,9 @@ class Api:
         try:
             try:
                 # A redirect would pass the token on, and an entry in ~/.netrc would replace it.
-                response = open_url(f"{self.endpoint}/v1/{path}", data=body and json.dumps(body), headers=headers,
-                                    ca_path=self.ca, timeout=timeout_seconds, follow_redirects="none", use_netrc=False)
+                response = open_url(f"{self.endpoint}/v1/{path}", data=None if body is None else json.dumps(body),
+                                    headers=headers, ca_path=self.ca, timeout=timeout_seconds, follow_redirects="none",
+                                    use_netrc=False)
             except HTTPError as refusal:
                 response = refusal
             text = response.read()
@@ -68,7 +69,7 @@ class Api:
             raise ApiError(str(getattr(error, "reason", error))) from None
         try:
             answer: dict[str, Any] = json.loads(text)
-            if answer["op"] == "ok":
+            if "openapi" in answer or answer["op"] == "ok":
                 return answer
             message, hint = answer["error"]["message"], answer["error"].get("hint")
         except (ValueError, KeyError, TypeError):

@@ -3,9 +3,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ansible.module_utils.basic import AnsibleModule
-
-from ..module_utils.api import Api, ApiError
+from ..module_utils.api import ApiError
+from ..module_utils.task import ANSWER_TIMEOUT_SECONDS, Task
 
 DOCUMENTATION = """
 module: stack
@@ -13,6 +12,8 @@ short_description: Make a Blixard cluster match a stack
 description:
   - Does what C(blixard apply) does, and waits for the VMs. Supports check mode and diff mode.
   - A failed task counts as changed if the cluster has begun a change, or if the connection was lost meanwhile.
+  - A document without the key C(stack) is refused if it would reset a setting that it omits. To change one thing of an
+    object that is managed elsewhere, use M(blixard.cluster.command).
 extends_documentation_fragment: blixard.cluster.connection
 options:
   document:
@@ -68,18 +69,18 @@ consequences:
   elements: str
 """
 
-CONNECTION = {"endpoints": {"type": "list", "elements": "str"}, "token": {"no_log": True}, "ca": {"type": "path"}}
-PARAMETERS = {"document": {"type": "raw", "required": True, "no_log": True}, "adopt_from": {},
+PARAMETERS = {"document": {"type": "raw", "required": True}, "adopt_from": {},
               "replace": {"type": "list", "elements": "str"}, "timeout": {"type": "int"},
               **{flag: {"type": "bool", "default": False} for flag in ("prune", "adopt", "restart", "delete_data")}}
-# The node is silent until it has finished, and ends steps without progress itself. This is for a node that hangs.
-ANSWER_TIMEOUT_SECONDS = 6 * 3600
+
+
+def label_of(change: dict[str, Any]) -> str:
+    return f"{change['kind']} {'/'.join(filter(None, (change['tenant'], change['name'])))}"
 
 
 def diff_of(change: dict[str, Any]) -> dict[str, str]:
     """Describes one change in the form that --diff shows."""
-    name = "/".join(filter(None, (change["tenant"], change["name"])))
-    label = f"{change['kind']} {name}"
+    label = label_of(change)
     effects = [key.replace("_", " ") for key in ("adopts", "restarts", "deletes_data") if change[key]]
     action = ", ".join([change["action"], *effects])
     before = [] if change["action"] == "create" else [label]
@@ -93,39 +94,49 @@ def diff_of(change: dict[str, Any]) -> dict[str, str]:
             "after_header": action, "after": "".join(f"{line}\n" for line in after)}
 
 
-def report(module: AnsibleModule, answer: dict[str, Any]) -> dict[str, Any]:
+def report(task: Task, answer: dict[str, Any]) -> dict[str, Any]:
     """Returns the task's result, also for the answer to an `apply` that has failed."""
-    for warning in answer.get("warnings", []):
-        module.warn(warning)
+    result = {"changed": False, **task.passed_on(answer)}
     if not (plan := answer.get("result")):
-        return {"changed": False}
+        return result
     # A change that has failed can have had an effect, such as a new VM that does not start.
     changes = [change for change in plan["changes"] if change["outcome"] != "skipped"]
-    result = {"changed": bool(changes), "plan": plan}
-    if "consequences" in answer:
-        result["consequences"] = answer["consequences"]["sentences"]
-    return result | ({"diff": list(map(diff_of, changes))} if module._diff else {})
+    result |= {"changed": bool(changes), "plan": plan}
+    return result | ({"diff": list(map(diff_of, changes))} if task._diff else {})
+
+
+def refuse_resets(task: Task, plan: dict[str, Any]) -> None:
+    """A document without a name owns nothing, so what it omits may be somebody else's setting, such as Terraform's."""
+    for change in [] if plan["stack"] else plan["changes"]:
+        omitted = [setting["key"] for setting in change["settings"] if setting.get("omitted")]
+        if omitted and change["action"] == "change":
+            task.fail_json(msg=f"{label_of(change)} would lose its {', '.join(omitted)}, which the document omits "
+                               "(hint: blixard.cluster.command changes one thing, as with `vm stop` or `vm set`; to "
+                               "manage the whole object here, give the document a `stack` name, and set `adopt`)")
+
+
+def has_name(document: Any) -> bool:
+    """Only the cluster parses text, so this is false for any text."""
+    return isinstance(document, dict) and bool(document.get("stack"))
 
 
 def main() -> None:
-    module = AnsibleModule({**CONNECTION, **PARAMETERS}, supports_check_mode=True)
-    body = {key: module.params[key] for key in PARAMETERS if module.params[key] not in (None, [], "")}
-    # no_log has kept the document out of the system log. It would also mask each of its words in the result, even
-    # the names of the VMs. The cluster's answers have no secrets, so it is enough not to return the document.
-    module.params["document"] = "VALUE_SPECIFIED_IN_NO_LOG_PARAMETER"
-    module.no_log_values.intersection_update({module.params["token"]})
+    task = Task(PARAMETERS, private="document")
+    body = {key: task.params[key] for key in PARAMETERS if task.params[key] not in (None, [], "")}
+    body["document"] = task.private
+    api, is_applying = task.connect(), False
     try:
-        api = Api(**{key: module.params[key] for key in CONNECTION})
-    except ApiError as error:
-        module.fail_json(msg=str(error))
-    try:
-        answer = api.request("diff" if module.check_mode else "apply", body, ANSWER_TIMEOUT_SECONDS)
+        if task.check_mode or not has_name(task.private):
+            answer = api.request("diff", body, ANSWER_TIMEOUT_SECONDS)
+            refuse_resets(task, answer["result"])
+        if is_applying := not task.check_mode:
+            answer = api.request("apply", body, ANSWER_TIMEOUT_SECONDS)
     except ApiError as error:
         if error.answer:
-            module.fail_json(msg=str(error), **report(module, error.answer))
-        module.fail_json(msg=f"{api.endpoint} did not answer: {error}; run the task again to finish it",
-                         changed=not module.check_mode)
-    module.exit_json(**report(module, answer))
+            task.fail_json(msg=str(error), **report(task, error.answer))
+        task.fail_json(msg=f"{api.endpoint} did not answer: {error}; run the task again to finish it",
+                       changed=is_applying)
+    task.exit_json(**report(task, answer))
 
 
 if __name__ == "__main__":
