@@ -301,11 +301,13 @@ void set_network(const command_context& w, const pb::NetworkSet& change, pb::Ans
   if (!is_valid_network(w, now, answer) || !check_new_settings(w, now, wanted, answer)) return;
   if (const auto used = addresses_in_use(w.vms_and_nodes, *old);
       used != 0 && now.subnet() != old->subnet() && !is_lan(now))
-    return refuse(answer, errc::invalid_state,
-                  network_label(now.name()) + " has " + std::to_string(used) +
-                      w.worded(" addresses in use, so its subnet cannot be changed",
-                               " addresses in use: its subnet stays"),
-                  "create another network, and move the VMs with `vm set VM --network NET`");
+    return refuse(
+        answer, errc::invalid_state,
+        network_label(now.name()) + " has " + std::to_string(used) +
+            w.worded(" addresses in use, so its subnet cannot be changed",
+                     " addresses in use: its subnet stays"),
+        w.worded("create another network, and move the VMs with `vm set VM --network NET`",
+                 "VMs keep their addresses until they are deleted; create another network"));
   if (!check_no_overlap(w.tables, now, answer) ||
       (is_lan(now) && !check_addresses_stay_valid(w, *old, now, answer)) ||
       !w.tables.has_capacity(now.ByteSizeLong(), answer))
@@ -326,7 +328,9 @@ void delete_network(const command_context& w, const std::string& name, pb::Answe
     return refuse(
         answer, errc::invalid_state,
         network_label(name) + " is in use by " + std::to_string(vms) + (vms == 1 ? " VM" : " VMs"),
-        "give each another network with `vm set VM --network NET`, and restart those that run");
+        w.worded(
+            "give each another network with `vm set VM --network NET`, and restart those that run",
+            "delete the VMs first"));
   if (!check_no_rules(w, name, " is in use by ", answer)) return;
   if (const auto services = services_on(w.tables, name); !services.empty())
     return refuse(answer, errc::invalid_state,
