@@ -418,7 +418,8 @@ class Debian13(HostCases, unittest.TestCase):
         checks = json.loads(report)["result"]["checks"]
         self.assertEqual([check["name"] for check in checks
                           if check["outcome"] == "passed" and check["name"] != "link"],
-                         ["boot", "kvm", "dns", "replica", "snapshot", "resume", "migration", "fsync", "clock"], report)
+                         ["boot", "kvm", "cpu", "dns", "replica", "snapshot", "resume", "migration", "fsync", "clock"],
+                         report)
 
 
 if __name__ == "__main__":
