@@ -6,6 +6,7 @@
 #include <string_view>
 #include <utility>
 
+#include "messages/disk_serial.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/identity.hpp"
 #include "messages/domain/networks.hpp"
@@ -347,7 +348,12 @@ class import_planner {
   [[nodiscard]] std::string name_of_disk(int n) const {
     const auto& had = source_vm_.disks.at(static_cast<std::size_t>(n - 1)).exported_name;
     if (is_dns_label(had) && !inv_.has("--new-identity")) return had;
-    return derived_name(spec_.name(), "disk" + std::to_string(n));
+    const auto word = [](auto number) { return "disk" + std::to_string(number); };
+    const auto count = source_vm_.disks.size();
+    // Serial numbers are cut at the end, where the disks' numbers would be lost.
+    return count > 2 && derived_name(spec_.name(), word(count)).size() > serial_max_bytes
+               ? derived_name(word(n), spec_.name())
+               : derived_name(spec_.name(), word(n));
   }
 
   void import_disks() {

@@ -22,6 +22,23 @@ std::string imported_name(std::string_view descriptor, const std::string& flags 
   return out;
 }
 
+TEST(imported_names, of_disks_give_each_its_own_serial_number) {
+  const auto names = [](const std::string& vm, const std::string& data_disks) {
+    imports::source from{
+        .vm = imports::describe("ostype: l26\nname: " + vm + "\nscsi0: a\n" + data_disks).value()};
+    from.disks.resize(from.vm.disks.size());
+    const auto plan = plan_import(parse_command(*split_words("vm import a")).value(), from).value();
+    std::string out;
+    for (const auto& disk : plan.disks.disks()) out += disk.name() + " ";
+    return out;
+  };
+  EXPECT_EQ(names("fourteen-chars", "scsi1: b\nscsi2: c"),
+            " fourteen-chars-disk2 fourteen-chars-disk3 ");
+  EXPECT_EQ(names("fifteen-letters", "scsi1: b\nscsi2: c"),
+            " disk2-fifteen-letters disk3-fifteen-letters ");
+  EXPECT_EQ(names("fifteen-letters", "scsi1: b"), " fifteen-letters-disk2 ");
+}
+
 TEST(imported_names, follow_the_slot_in_the_source) {
   const auto vmx = std::string{imports::samples::vmx} + "ethernet0.pciSlotNumber = ";
   EXPECT_EQ(imported_name(vmx + "\"33\""), "ens33|TAKEN|ens33");
