@@ -47,8 +47,6 @@ constexpr auto user_data_formats = std::to_array<format_row>({
     {"#cloud-boothook", data_format::other, seed_reader::cloud_init},
     {"#part-handler", data_format::other, seed_reader::cloud_init},
     {"#upstart-job", data_format::other, seed_reader::cloud_init},
-    {"#ps1", data_format::windows, seed_reader::cloudbase_init},
-    {"rem cmd", data_format::windows, seed_reader::cloudbase_init},
     {"-----BEGIN CERTIFICATE-----", data_format::windows, seed_reader::cloudbase_init},
 });
 
@@ -63,7 +61,19 @@ bool has_ignoring_case(std::string_view text, std::string_view word) {
 
 bool is_gzip_data(std::string_view bytes) { return bytes.starts_with("\x1f\x8b"); }
 
-/// cloud-init ignores case and leading blanks, and cloudbase-init does not.
+/// cloudbase-init looks at the bytes, in any encoding that extends ASCII, and ignores their case.
+bool is_windows_script(std::string_view bytes) {
+  const auto begins = [](std::string_view text, std::string_view word) {
+    return equal_ignoring_case(text.substr(0, word.size()), word);
+  };
+  return begins(bytes, "#ps1") ||
+         ((begins(bytes, "rem ") || begins(bytes, "rem\t")) &&
+          begins(without_leading_blanks(bytes.substr(3)), "cmd")) ||
+         has_ignoring_case(bytes, "<script>") || has_ignoring_case(bytes, "<powershell>");
+}
+
+/// In the lines of the table, cloud-init ignores case and leading blanks, and cloudbase-init does
+/// not.
 std::optional<format_row> format_of_user_data(std::string_view text) {
   const auto start = without_leading_blanks(text);
   for (auto row : user_data_formats) {
@@ -82,7 +92,7 @@ std::optional<format_row> format_of_user_data(std::string_view text) {
                       !is_multipart  ? seed_reader::cloud_init
                       : !has_version ? seed_reader::cloudbase_init
                                      : seed_reader::either};
-  if (start.starts_with('<') && (text.contains("<script>") || text.contains("<powershell>")))
+  if (is_windows_script(text))
     return format_row{{}, data_format::windows, seed_reader::cloudbase_init};
   return std::nullopt;
 }
@@ -145,8 +155,13 @@ class user_data_checker {
     if (bytes.size() > checked_user_data_max_bytes) return {};
     if (bytes.starts_with(utf8_mark) && depth_ != 0)
       return build::refuse("begins with a byte-order mark", "save it as UTF-8 without that mark");
-    if (!is_gzip_data(bytes) || depth_ != 0)
-      return plain_text(bytes).and_then([&](const std::string& text) { return typed(text); });
+    if (!is_gzip_data(bytes) || depth_ != 0) {
+      const auto text = plain_text(bytes);
+      if (text) return typed(*text);
+      const auto row = format_of_user_data(bytes);
+      return row && row->format == data_format::windows ? typed(bytes)
+                                                        : tl::unexpected(text.error());
+    }
     const auto content = gunzipped(bytes);
     return content ? inner().file(*content)
                    : build::refuse("is a damaged gzip file", "compress the file again");

@@ -115,9 +115,10 @@ TEST(user_data, what_is_too_large_or_too_deep_to_check_is_accepted) {
 
 TEST(user_data, a_format_is_refused_only_if_the_guest_certainly_has_the_other_reader) {
   for (const char* file :
-       {"#ps1\nb", "#ps1_sysnative\r\nb", "#ps1_x86\nb", "rem cmd\nb", "<script>b</script>",
-        "<persist>true</persist><powershell>b</powershell>", "-----BEGIN CERTIFICATE-----\n",
-        "Content-Type: multipart/mixed; boundary=B\n\n--B\n"}) {
+       {"#ps1\nb", "#ps1_sysnative\r\nb", "#ps1_x86\nb", "rem cmd\nb", "REM  CMD\nb",
+        "#PS1_sysnative\nb", "#ps1\ncaf\xE9", "note\n<PowerShell>b</PowerShell>",
+        "<script>b</script>", "<persist>true</persist><powershell>b</powershell>",
+        "-----BEGIN CERTIFICATE-----\n", "Content-Type: multipart/mixed; boundary=B\n\n--B\n"}) {
     EXPECT_EQ(verdict_on(file, seed_reader_of(true, "mine")), "") << file;
     EXPECT_EQ(verdict_on(file, seed_reader_of(false, "mine")), "") << file;
     EXPECT_NE(verdict_on(file, seed_reader_of(false, "debian13")), "") << file;
