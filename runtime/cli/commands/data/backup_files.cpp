@@ -52,7 +52,7 @@ constexpr flag_spec names_flag{.name = "--limit",
                                .group = advanced_group};
 constexpr flag_spec check_files_flag{
     .name = "--check",
-    .help = "instead of listing PATH, name what `backup get` cannot read or keep of it"};
+    .help = "instead of listing PATH, name what a download cannot read or keep of it"};
 constexpr flag_spec ignore_unreadable_flag{
     .name = "--ignore-unreadable",
     .help = "succeed even if some files in the directory cannot be read",
@@ -296,7 +296,7 @@ class backup_reader final : public procedure {
                              "the archive " + std::string{is_download() ? "is" : "would be"} +
                                  " incomplete: cannot read " + archive::unreadable_summary(gaps),
                              "those files are missing from it, or partly zeroes; try another "
-                             "backup, or let a guest read them with `backup attach`"));
+                             "backup, or let a guest read them with `backup attach VM`"));
   }
 
   const invocation inv_;
