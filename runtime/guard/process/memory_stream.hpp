@@ -28,8 +28,9 @@ class memory_stream {
   /// Sending fails if it makes no progress for this long.
   static constexpr std::uint64_t silence_ms = 10'000;
   /// The time that QEMU may take before it sends anything. KVM first write-protects all of the
-  /// guest's pages.
-  static constexpr std::uint64_t setup_ms = 120'000;
+  /// guest's pages. It is less than replication::migration_timeout_ms, which ends the whole
+  /// attempt.
+  static constexpr std::uint64_t setup_ms = 50'000;
 
   /// `qemu` and `state` must outlive this object. `incoming` is true if QEMU was started to receive
   /// memory instead of booting.
