@@ -39,6 +39,7 @@ def pieces_of(path):
 
 class Scenario(Case):
     env = {}
+    ticks = 1  # between two records of the guest
 
     def mount(self):
         """Returns a directory on the file system."""
@@ -75,7 +76,7 @@ class Scenario(Case):
         self.ok("pool", "add", "tank", self.pool)
         self.pieces = {at: self.random.randbytes(PIECE_BYTES) for at in PIECES}
         with open(self.directory / "disk.raw", "wb") as image:
-            image.write(recording_disk.image().rstrip(b"\0"))
+            image.write(recording_disk.image(ticks=self.ticks).rstrip(b"\0"))
             for at, piece in self.pieces.items():
                 image.seek(at)
                 image.write(piece)

@@ -20,6 +20,7 @@ def setUpModule():
 
 class Zfs(Scenario):
     env = {"BLIXARD_ACCEL": "kvm"}  # an emulator within the emulator would almost stop the host's clock
+    ticks = 9  # a write is costly to emulate, and two a second keep the file changing in every transaction group
 
     def mount(self):
         """Returns a pool with compression, as Proxmox makes it. The storage pool is a dataset of its own."""

@@ -74,8 +74,10 @@ digit:
   movl 0x46c, %ebx                # the clock: 18 ticks a second
 tick:
   hlt
-  cmpl %ebx, 0x46c
-  je tick
+  movl 0x46c, %eax
+  subl %ebx, %eax
+  cmpl $TICKS, %eax
+  jb tick
   jmp turn
 
 write:
@@ -125,13 +127,13 @@ record_place: .word 16, 8, record, 0
 """
 
 
-def image(records_per_tick=1):
-    """Returns the disk image. The guest writes `records_per_tick` records and then sleeps until the next clock tick.
+def image(records_per_tick=1, ticks=1):
+    """Returns the disk image. The guest writes `records_per_tick` records and then sleeps for `ticks` clock ticks.
     There are 18 ticks per second.
     """
     with tempfile.TemporaryDirectory() as directory:
         made, sector = pathlib.Path(directory) / "code.o", pathlib.Path(directory) / "sector"
-        values = [f"--defsym={k}={v}" for k, v in (("RECORDS", records_per_tick), ("SLOTS", SLOTS))]
+        values = [f"--defsym={k}={v}" for k, v in (("RECORDS", records_per_tick), ("TICKS", ticks), ("SLOTS", SLOTS))]
         subprocess.run(["as", "--32", *values, "-o", made, "-"], input=CODE.encode(), check=True)
         subprocess.run(
             ["ld", "-m", "elf_i386", "-e", "0", "-Ttext", "0x7c00", "--oformat", "binary"]
