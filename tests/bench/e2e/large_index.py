@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from harness import Cluster  # imported later at run time, once compare.py has set sys.path
 
 PIECES = 6
+FILLER_MIB = 576  # from 512 MiB on, a restore calls restic several times at once
 BLOBS_PER_PACK = 16
 BLOBS_PER_INDEX = 50_000
 
@@ -49,6 +50,8 @@ def write_disk(directory: pathlib.Path) -> pathlib.Path:
     subprocess.run(["debugfs", "-wf-", "disk"], input=commands.encode(), cwd=directory, check=True, capture_output=True)
     with (directory / "disk").open("r+b") as disk:
         disk.write(b"\xfa\xf4\xeb\xfd".ljust(510, b"\0") + b"\x55\xaa")  # a boot sector that halts
+        disk.seek(0, os.SEEK_END)
+        disk.writelines([b"x" * MIB] * FILLER_MIB)  # it takes almost no room in the repository
     return directory / "disk"
 
 
@@ -70,7 +73,7 @@ def measure_tasks(case: Any, options: argparse.Namespace) -> Report:
     import guests
     import restic
     import target_servers
-    a, b = (start_site(case, name, PIECES * 256, guests.make_browser()) for name in "ab")
+    a, b = (start_site(case, name, PIECES * 256 + FILLER_MIB, guests.make_browser()) for name in "ab")
     _, port, private, public = target_servers.sftp(case)
     target, secrets = case.directory / "target", case.directory / "secrets"
     target.mkdir()
