@@ -5,7 +5,7 @@
 #include <system_error>
 
 #include "runtime/base/os/entropy.hpp"
-#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/names.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 
 namespace blixard::backups {
