@@ -56,7 +56,8 @@ FILES = {
     # `blixard init` listens on the interface of the default route. The host has no NIC, so the route leads nowhere.
     "etc/systemd/network/lan.netdev": "[NetDev]\nName=lan\nKind=dummy\n",
     "etc/systemd/network/lan.network": "[Match]\nName=lan\n[Network]\nAddress=10.0.0.1/24\nGateway=10.0.0.254\n",
-    "etc/dkms/zfs.conf": "MAKE[0]='make KCFLAGS=-g0'\n",  # without debug information, ZFS compiles faster
+    # Without debug information, ZFS compiles faster. BTF would be generated from that information.
+    "etc/dkms/zfs.conf": "MAKE[0]='make KCFLAGS=-g0 CONFIG_DEBUG_INFO_BTF_MODULES='\n",
     "share/.keep": "",
 }
 OPTIONS = ["--variant=apt", "--components=main,contrib", "--dpkgopt=force-unsafe-io", "--dpkgopt=force-confold",
