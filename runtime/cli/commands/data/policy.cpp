@@ -416,7 +416,9 @@ class target_check final : public procedure {
     };
     is_known_ = std::ranges::any_of(known.items(), writes_there) ||
                 std::ranges::count(known.idle_targets(), target->url()) != 0;
-    if (!is_known_ && !inv_.has("--secrets"))
+    // A policy that follows a target may use the secrets that a deleted one has left there.
+    const bool is_in_use = std::ranges::contains(known.items(), target->url(), &P::url);
+    if (!is_known_ && !is_in_use && !inv_.has("--secrets"))
       return finish_with(
           refuse("the cluster does not have the secrets of this target",
                  "add --secrets FILE with the line RESTIC_PASSWORD=..., or --secrets -")
