@@ -341,7 +341,7 @@ class Inventory(AnsibleCase):
         (self.directory / "blixard.yml").write_text(json.dumps({"plugin": "blixard.cluster.vms", **self.connection()}))
         self.host.ok("token", "revoke", "alice")
         self.tool("ansible-inventory", "-i", "blixard.yml", "--list", code=1, ANSIBLE_INVENTORY_UNPARSED_FAILED="1")
-        self.assertRegex(" ".join(self.errors.split()), "auto plugin: [^[]*token")
+        self.assertRegex(" ".join(self.errors.split()), "auto'? plugin: [^[]*token")
 
 
 @full

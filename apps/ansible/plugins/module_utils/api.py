@@ -36,6 +36,8 @@ class Api:
         self.ca = ca or os.environ.get("BLIXARD_TLS_CA")
         if not (self.token.isascii() and self.token.isprintable()):  # Python's own error would quote it
             raise ApiError("the token contains a line break or another invalid character")
+        if self.ca and not os.path.exists(self.ca):  # the newest Ansible's own error has no path
+            raise ApiError(f"the CA certificate {self.ca} does not exist")
         failures = []
         for endpoint in endpoints or os.environ.get("BLIXARD_API", "http://127.0.0.1:7080").split(","):
             self.endpoint = endpoint.strip().rstrip("/")
