@@ -76,7 +76,9 @@ class Archives(Browsed):
         image = self.new_image("vfat")
         generate(self.random, self.directory / "tree", set(), count)
         self.expected["vfat"] = describe(self.directory / "tree", set())
-        self.shell(f"export TZ=UTC LC_ALL=C.UTF-8; mformat -i {image} -T 65536 ::; mcopy -s -m -i {image} tree ::")
+        # mcopy grows a directory by one cluster at a time, which must hold the longest name.
+        self.shell(f"export TZ=UTC LC_ALL=C.UTF-8; mformat -i {image} -T 65536 -c 4 ::; "
+                   f"mcopy -s -m -i {image} tree ::")
 
     def join_partitions(self, logical):
         """Writes the images into disk.raw, as primary partitions from 1 on, or as logical ones from 5 on."""

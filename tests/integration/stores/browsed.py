@@ -44,7 +44,8 @@ class Browsed(BackedUp):
         self.ok("wait", "vm", "web")
         self.ok("vm", "stop", "web", "--force")
         self.ok("wait", "vm", "web", "--for=stopped")
-        self.ok(*self.policy("--cluster-state", "off"))
+        local = ("--local-target", "on") if self.node.program == BIN else ()  # earlier releases lack the flag
+        self.ok(*self.policy("--cluster-state", "off", local=local))
         self.back_up(self.nodes)
 
     def files(self, *words):
