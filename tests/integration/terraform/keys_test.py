@@ -35,7 +35,7 @@ EXCEPTIONS = {
     "image.pool": ("export drift", "it matters only when the image is added"),
     "image.timeout": ("export drift", "it limits the download, and is not stored"),
     **{f"{noun}.tenant": ("drift", "an object in another tenant is another object")
-       for noun in ("vm", "disk", "rule", "service", "grant")},
+       for noun in ("vm", "disk", "image", "policy", "rule", "service", "grant")},
 }
 # These are fixed only once the guest has booted; provider_test.py replaces such a VM.
 UNTIL_FIRST_BOOT = {"vm.user", "vm.password_hash", "vm.ssh_password", "vm.user_data"}
