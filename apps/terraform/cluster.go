@@ -106,10 +106,13 @@ func (r *objectResource) reconcile(ctx context.Context, prior, next object, isIm
 
 // export returns `o` with the keys that the cluster's object has, except its secrets.
 func (r *objectResource) export(ctx context.Context, o object) (object, error) {
+	return r.exportFrom(ctx, o, text(r.parameters(o), "tenant"))
+}
+
+// exportFrom looks in that tenant. Without one, the cluster finds an image or a policy by its name.
+func (r *objectResource) exportFrom(ctx context.Context, o object, tenant string) (object, error) {
 	query := queryOf(object{"object": r.Noun + "/" + text(o, "name"), "format": "json"})
-	if r.PerTenant {
-		query.Set("tenant", tenantOf(o))
-	} else if tenant := r.owner(o); tenant != "" {
+	if tenant != "" {
 		query.Set("tenant", tenant)
 	}
 	var exported struct{ Text string }

@@ -226,7 +226,11 @@ func (r *objectResource) ImportState(ctx context.Context, in resource.ImportStat
 	if tenant, name, ok := strings.Cut(in.ID, "/"); ok && r.PerTenant {
 		named = object{"name": name, "tenant": tenant}
 	}
-	state, err := r.export(ctx, named)
+	var tenant string
+	if r.PerTenant {
+		tenant = tenantOf(named)
+	}
+	state, err := r.exportFrom(ctx, named, tenant)
 	if report(&out.Diagnostics, err) {
 		return
 	}
