@@ -13,6 +13,15 @@ std::string blocks_text(std::uint64_t n) {
   return std::to_string(n) + (n == 1 ? " block" : " blocks") + " of 64K";
 }
 
+std::string clock_step_text(const reason& why) {
+  return std::string{"the cluster's time was set "} +
+         (number_of(why, 1) != 0 ? "back" : "forward") + " by " +
+         format_duration_ms(number_of(why, 0) * 1000) + ", to agree with " +
+         (number_of(why, 2) == pb::ClockSet::MAJORITY ? "most of the clocks"
+          : number_of(why, 2) == pb::ClockSet::NTP    ? "a clock that NTP has synchronised"
+                                                      : "the leader's clock");
+}
+
 std::string differs_text(const text_context& v, const reason& why) {
   const auto from = v.node(number_of(why, 1));
   return "the replica on " + v.node(number_of(why, 0)) + " differs from the one on " + from +
@@ -196,12 +205,7 @@ std::string data_safety_sentence(const text_context& v, const reason& why) {
              format_size(number_of(why, 1)) + " free beside " + format_size(number_of(why, 2)) +
              " of deleted VMs in the trash";
     case reason::CLOCK_STEPPED:
-      return std::string{"the cluster's time was set "} +
-             (number_of(why, 1) != 0 ? "back" : "forward") + " by " +
-             format_duration_ms(first * 1000) + ", to agree with " +
-             (number_of(why, 2) == pb::ClockSet::MAJORITY ? "most of the clocks"
-              : number_of(why, 2) == pb::ClockSet::NTP    ? "a clock that NTP has synchronised"
-                                                          : "the leader's clock");
+      return clock_step_text(why);
     case reason::TRASH_MADE_ROOM:
       return "deleted from the trash: " +
              (first == 0 ? "the trash was full" : v.node(first) + " needed the disk space");

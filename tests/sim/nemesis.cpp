@@ -129,19 +129,17 @@ void world::strike(fault f) {
     case fault::misdirected:
       return hit_disk(*m, f);
     case fault::clock_jump:
-      return jump_clock(*m);
     case fault::wrong_clock:
-      return step_wall_clock();
+      return f == fault::clock_jump ? jump_clock(*m) : step_wall_clock();
     case fault::crash:
     case fault::kill:
       // Every second kill is a clean exit, in which the log thread flushes its hints.
       if (f == fault::kill && m->where.starts % 2 == 0) m->process->flush_hints();
       return stop(*m, f == fault::crash);
     case fault::power_cut:
-      return cut_power();
     case fault::pause:
     case fault::stall:
-      return f == fault::pause ? pause(*m) : stall(*m);
+      return f == fault::power_cut ? cut_power() : f == fault::pause ? pause(*m) : stall(*m);
     case fault::lost_disk:
     case fault::old_copy:
     case fault::all_copies:

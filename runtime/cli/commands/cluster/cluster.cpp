@@ -462,6 +462,21 @@ build::result cluster_confirm_clock(const invocation& /*i*/, const request_conte
   return build::propose(frame_kind::command, command, c);
 }
 
+command_spec confirm_clock_command() {
+  return {"cluster",
+          "confirm-clock",
+          no_args,
+          confirm_clock_flags,
+          "confirm that the time is right, and carry out the deletions that wait for that",
+          "cluster confirm-clock --yes",
+          contract::log_entry(
+              destroys("Whatever has outlived its TTL, the trash or a policy's retention by the "
+                       "cluster's present time is deleted."))
+              .needs(one_clock_level),
+          action::request,
+          cluster_confirm_clock};
+}
+
 }  // namespace
 
 const resource& cluster_resource() {
@@ -479,14 +494,7 @@ const resource& cluster_resource() {
            cluster_report_command(),
            {"cluster", "set", no_args, cluster_set_flags, "change cluster-wide settings",
             "cluster set --voters 5", contract::log_entry(harmless), action::request, cluster_set},
-           {"cluster", "confirm-clock", no_args, confirm_clock_flags,
-            "confirm that the time is right, and carry out the deletions that wait for that",
-            "cluster confirm-clock --yes",
-            contract::log_entry(
-                destroys("Whatever has outlived its TTL, the trash or a policy's retention by the "
-                         "cluster's present time is deleted."))
-                .needs(one_clock_level),
-            action::request, cluster_confirm_clock},
+           confirm_clock_command(),
            {"cluster", "join", join_args, no_flags,
             "admit a node to the cluster, initially without a vote",
             "cluster join 4 127.0.0.1:7004", contract::change(harmless, "Members"), action::request,
