@@ -4,6 +4,8 @@
 // They are stored in addition to the values that the cluster generates. Hosts keep naming a VM's
 // interfaces and directories after the generated values, so a user's choice can never collide with
 // another VM's names.
+//
+// The cluster itself recognises a VM by identity_of(), which the user cannot choose.
 #pragma once
 
 #include <cstddef>
@@ -39,6 +41,17 @@ inline constexpr std::size_t mac_bytes = 6;
 /// (runtime/guard/shared/tap.hpp).
 [[nodiscard]] inline const std::string& generated_mac_of(const pb::Nic& nic) noexcept {
   return nic.made_mac().empty() ? nic.mac() : nic.made_mac();
+}
+
+/// Returns the value by which snapshots and backups belong to a VM. It survives a rename, a restore
+/// and a failover. It is the generated UUID, unless a restored VM could not have that back, for
+/// example because the deleted VM's files in the trash are named after it.
+[[nodiscard]] inline const std::string& identity_of(const pb::Vm& vm) noexcept {
+  return vm.has_origin() ? vm.origin().identity() : vm.uuid();
+}
+/// The same for the VM of a backup.
+[[nodiscard]] inline const std::string& identity_of(const pb::Restored& had) noexcept {
+  return had.origin().identity().empty() ? had.uuid() : had.origin().identity();
 }
 
 /// Returns the UUID that the guest sees, as text. `generated` is the cluster's UUID for the VM, as

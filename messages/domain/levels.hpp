@@ -286,5 +286,15 @@ inline constexpr std::uint32_t restore_placement_level = 6;
 inline constexpr std::uint32_t no_tsx_level = 6;
 /// A disk is not attached to a VM that has another one with its serial number.
 inline constexpr std::uint32_t unique_serials_level = 6;
+/// A restored VM continues the VM of its backup, and has that VM's snapshots and backups.
+inline constexpr std::uint32_t origin_level = 6;
+/// A disk can grow by an amount.
+inline constexpr std::uint32_t relative_growth_level = 6;
+/// One secret of a backup target can be replaced by itself.
+inline constexpr std::uint32_t merged_secrets_level = 6;
+/// A task records until when it waits for its next use.
+inline constexpr std::uint32_t idle_tasks_level = 6;
+/// Notification targets and single sign-on have revisions, and single settings can be changed.
+inline constexpr std::uint32_t edited_settings_level = 6;
 
 }  // namespace blixard

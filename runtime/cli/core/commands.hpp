@@ -81,7 +81,8 @@ struct flag_spec {
   std::string_view group = {};              // its heading in help and in forms
   std::optional<std::uint32_t> level = {};  // see contract::level
   offered_in offered = offered_in::all;
-  bool was_number = false;  // the API keeps the released type, although names work too
+  bool was_number = false;             // the API keeps the released type, although names work too
+  std::string_view level_prefix = {};  // `level` applies only to values that begin with this
 };
 
 /// How a command is run. Most commands are a single request; a few need several requests or none.

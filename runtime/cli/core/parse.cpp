@@ -420,7 +420,9 @@ std::optional<std::uint32_t> required_level(const invocation& inv) {
   const auto& declares = inv.spec->declares;
   auto level = inv.has(declares.works_below_with) ? std::nullopt : declares.level;
   for (const auto& flag : inv.spec->flags)
-    if (flag.level > level && inv.has(flag.name)) level = flag.level;
+    if (flag.level > level && inv.has(flag.name) &&
+        inv.value(flag.name).value_or("").starts_with(flag.level_prefix))
+      level = flag.level;
   return level;
 }
 

@@ -76,6 +76,11 @@ std::vector<vm_id> ids_with_hash(const cow_set<std::pair<std::uint64_t, vm_id>>&
   return out;
 }
 
+std::string origin_key_of(const pb::Vm* vm) {
+  return vm != nullptr && vm->has_origin() ? disk_key(vm->spec().tenant(), vm->origin().identity())
+                                           : std::string{};
+}
+
 }  // namespace
 
 void mention_index::update(const pb::Vm* old, const pb::Vm* now) {
@@ -142,6 +147,10 @@ void disk_index::update(const pb::Vm* old, const pb::Vm* now) {
     if (!was.empty()) diskless_.erase(was);
     if (!is.empty()) diskless_.add(std::string{is}, vm_id{now->id()});
   }
+  if (const auto was = origin_key_of(old), is = origin_key_of(now); was != is) {
+    if (!was.empty()) by_origin_.update(was, [&](vm_ids& ids) { ids.erase(vm_id{old->id()}); });
+    if (!is.empty()) by_origin_.update(is, [&](vm_ids& ids) { ids.put(vm_id{now->id()}); });
+  }
   if (before == after) return;
   for (const auto id : before) by_file_.remove(id, vm_id{old->id()});
   for (const auto id : after)
@@ -158,6 +167,11 @@ vm_id disk_index::with_uuid(std::string_view uuid) const {
 }
 
 vm_id disk_index::with_attached(std::string_view key) const { return attached_.get(key); }
+
+vm_id disk_index::with_origin(std::string_view tenant, std::string_view identity) const {
+  const auto ids = by_origin_.get(disk_key(tenant, identity));
+  return ids.empty() ? vm_id{} : *ids.begin();
+}
 
 void task_index::update(const pb::Vm* old, const pb::Vm* now) {
   if (old != nullptr && old->has_move()) by_task_.erase(old->move().index());

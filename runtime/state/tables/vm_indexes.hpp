@@ -58,11 +58,14 @@ class disk_index {
   [[nodiscard]] vm_id with_uuid(std::string_view uuid) const;
   /// Finds a VM by the disk_key() of an attached disk.
   [[nodiscard]] vm_id with_attached(std::string_view key) const;
+  /// Finds the tenant's oldest VM that has this pb::Origin.identity.
+  [[nodiscard]] vm_id with_origin(std::string_view tenant, std::string_view identity) const;
 
  private:
   cow_map<std::string, vm_id> by_file_;
   cow_map<std::string, vm_id> diskless_;  // VMs without a disk, by uuid
   cow_map<std::string, vm_id> attached_;
+  cow_map<std::string, vm_ids> by_origin_;
 };
 
 /// Indexes VMs by the images that they use.
