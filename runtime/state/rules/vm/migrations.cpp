@@ -269,6 +269,17 @@ bool is_from_cluster(const command_context& w) {
   return w.tables.who.name().empty() && w.tables.who.from().empty();
 }
 
+void record_failed_migration(const command_context& w, pb::Vm& vm, const reason& why) {
+  auto& moved = *vm.mutable_moved();
+  moved.Clear();
+  moved.set_index(vm.move().index());
+  moved.set_outcome(pb::Moved::FAILED);
+  moved.set_from(vm.node());
+  moved.set_to(vm.move_to());
+  moved.set_time_ms(w.time_ms);
+  *moved.mutable_why() = why;
+}
+
 /// Stops the move between pools that the VM's migration belongs to, which would otherwise repeat
 /// it.
 void stop_live_move(const command_context& w, pb::Vm& vm, const reason& why) {
@@ -365,14 +376,7 @@ void fail_migration_attempt(const command_context& w, pb::Vm vm, const reason& w
         because(make_reason(reason::COLD_AFTER_FAILURES, {moving.failures()}), why);
     emit_event(vm, w.now(), because(make_reason(reason::MOVES_COLD, {vm.move_to()}), moving.why()));
   } else {
-    auto& moved = *vm.mutable_moved();
-    moved.Clear();
-    moved.set_index(vm.move().index());
-    moved.set_outcome(pb::Moved::FAILED);
-    moved.set_from(vm.node());
-    moved.set_to(vm.move_to());
-    moved.set_time_ms(w.time_ms);
-    *moved.mutable_why() = why;
+    record_failed_migration(w, vm, why);
     emit_event(
         vm, w.now(),
         because(make_reason(reason::MOVE_FAILED, {vm.move_to(), moving.failures(), vm.node()}),
@@ -427,7 +431,11 @@ void migrate_vm(const command_context& w, const pb::VmMove& request, pb::Answer&
     auto event = make_reason(reason::MOVE_CANCELLED, {next.node()});
     if (w.level() >= problems_level && is_leaving(*old) && needs_its_host(*old)) event.add_n(1);
     if (next.move_to() != 0 && w.level() >= tasks_level) emit_event(next, w.now(), event);
-    if (!is_from_cluster(w)) stop_live_move(w, next, event);
+    if (!is_from_cluster(w))
+      stop_live_move(w, next, event);
+    else if (w.level() >= workflows_level && next.move_to() != 0 &&
+             !w.vms_and_nodes.is_present(node_id{next.move_to()}))
+      record_failed_migration(w, next, make_reason(reason::TARGET_IS_AWAY, {next.move_to()}));
     next.clear_move_to();
   } else if (!start_vm_migration(w, request, next, answer)) {
     return;

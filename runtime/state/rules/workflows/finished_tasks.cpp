@@ -63,10 +63,19 @@ bool is_saving_or_loading(const pb::Vm& vm) {
   return vm.has_suspension() && vm.suspension().step() != pb::Suspension::SAVED;
 }
 
+/// Returns why a migration has ended without arriving, or no reason if a user has cancelled it.
+reason migration_failure(const command_context& w, const pb::Vm& before, const pb::Vm& now) {
+  if (now.moved().index() == before.move().index()) return now.moved().why();
+  if (now.events().empty()) return {};
+  const auto& last = *now.events().rbegin();
+  const bool is_stranded = now.node() == 0 || last.why().code() == reason::STAYS;
+  return last.index() == w.applied.value() && is_stranded ? last.why() : reason{};
+}
+
 void record_ended_tasks(const command_context& w, const pb::Vm& before, const pb::Vm& now) {
   if (before.move_to() != 0 && (now.move_to() == 0 || now.move().index() != before.move().index()))
     record_outcome(w, migration_task_of(before), now.node() == before.move_to(),
-                   now.moved().index() == before.move().index() ? now.moved().why() : reason{});
+                   migration_failure(w, before, now));
   if (before.has_verifying() && now.verifying().id() != before.verifying().id())
     record_outcome(w, verify_task_of(before), now.verified().id() == before.verifying().id());
   if (const auto step = before.suspension().step();
@@ -128,9 +137,18 @@ void record_outcome(const command_context& w, pb::Task task, bool is_done, const
 
 void record_finished_vm_tasks(const command_context& w) {
   if (w.level() < workflows_level) return;
-  for (const auto& vm : w.vms_and_nodes.replaced().vms)
-    if (vm.before)
-      record_ended_tasks(w, *vm.before, vm.after ? *vm.after : pb::Vm::default_instance());
+  // A cold migration first releases its reservation, and ends with the next change of that VM.
+  const pb::Vm* with_reservation = nullptr;
+  for (const auto& vm : w.vms_and_nodes.replaced().vms) {
+    if (!vm.before) continue;
+    const auto& now = vm.after ? *vm.after : pb::Vm::default_instance();
+    if (vm.before->has_move() && now.move_to() != 0 && !now.has_move())
+      with_reservation = vm.before.get();
+    else if (with_reservation != nullptr && with_reservation->id() == vm.before->id())
+      record_ended_tasks(w, *std::exchange(with_reservation, nullptr), now);
+    else
+      record_ended_tasks(w, *vm.before, now);
+  }
 }
 
 const pb::FinishedTask* find_finished_task(const machine::tables& t, std::uint64_t id) {
