@@ -362,6 +362,14 @@ node_id node_for_warm_start(const command_context& w, const pb::Vm& vm,
 
 bool apply_warm_start_report(const command_context& w, const pb::Vm& vm,
                              const pb::VmReport::One& report) {
+  // A new process is a later start, to which the warm start no longer applies.
+  if (w.level() >= kept_memory_level && vm.warm().step() == pb::WarmStart::WARM &&
+      report.pid() != 0 && report.pid() != vm.pid()) {
+    pb::Vm next = vm;
+    next.clear_warm();
+    w.vms_and_nodes.put_vm(std::move(next));
+    return true;
+  }
   if (w.level() < warm_level || !should_start_warm(vm)) return false;
   const bool is_about_plan =
       report.has_warm() && report.warm().planned_index() == vm.warm().planned_index();

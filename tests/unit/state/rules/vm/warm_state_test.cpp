@@ -106,6 +106,10 @@ TEST_F(templates, a_clone_inherits_the_sizes_and_devices_of_its_template_and_sta
   f.act("job", pb::VM_START);
   EXPECT_EQ(start_of("job"), "warm");
   EXPECT_EQ(f.vm("job").warm().ram(), "");
+  auto booted = running("job");
+  booted.set_pid(4711);
+  f.report(f.vm("job").node(), booted);
+  EXPECT_EQ(start_of("job"), "none") << "this start was an ordinary boot";
 }
 
 TEST_F(templates, flags_that_conflict_with_the_saved_memory_force_a_cold_start_and_are_named) {
