@@ -25,6 +25,7 @@ constexpr std::string_view degraded_term = "degraded";
 constexpr std::string_view unhealthy_in_json = "unwell";  // released name
 constexpr std::string_view with_disk_term = "has:disk";
 constexpr std::string_view node_id_prefix = "node:";
+constexpr std::string_view tenant_prefix = "tenant:";
 
 std::size_t index_of_state(std::string_view name) {
   return static_cast<std::size_t>(std::ranges::find(searched_states, name) -
@@ -74,6 +75,8 @@ class vm_matcher {
     const auto is_own = [&](const std::string& term) {
       return term == state || term == node_name(vm) || (is_degraded && term == degraded_term) ||
              (term == with_disk_term && has_data_disk(vm)) ||
+             (term.starts_with(tenant_prefix) &&
+              term.substr(tenant_prefix.size()) == vm.spec().tenant()) ||
              (term.starts_with(node_id_prefix) &&
               term.substr(node_id_prefix.size()) == std::to_string(vm.node()));
     };
@@ -98,7 +101,8 @@ class vm_matcher {
     const bool names_node =
         std::ranges::any_of(node_names_, [&](const auto& node) { return node.second == term; });
     if (names_node || term == degraded_term || term == with_disk_term ||
-        term.starts_with(node_id_prefix) || index_of_state(term) < searched_states.size())
+        term.starts_with(node_id_prefix) || term.starts_with(tenant_prefix) ||
+        index_of_state(term) < searched_states.size())
       exact_terms_.push_back(term);
     else if (equals != std::string::npos && equals != 0 && equals + 1 != term.size())
       text_terms_.push_back(" " + term + " ");

@@ -56,6 +56,8 @@ TEST_F(vm_search, every_term_must_match_part_of_a_name_tenant_label_or_address) 
   EXPECT_THAT(names("terms: 'env='"), ElementsAre("web-2", "web-10"));
   EXPECT_THAT(names("terms: ['web', 'shop']"), IsEmpty());
   EXPECT_THAT(names("terms: 'has:disk'"), ElementsAre("db"));
+  EXPECT_THAT(names("terms: 'tenant:default'"), ElementsAre("web-2", "web-10"));
+  EXPECT_THAT(names("terms: 'tenant:sho'"), IsEmpty());
 }
 
 TEST_F(vm_search, a_full_node_name_state_or_label_does_not_match_longer_ones) {
