@@ -215,8 +215,13 @@ class import_planner {
       problem({"no network is specified for the VM's NICs",
                "add one --network for each NIC: bridge:NAME for a LAN of the hosts, where static "
                "addresses keep working, or default for the cluster's network"});
-    if (source_vm_.cards.empty() && !inv_.has("--network"))
-      add_row(report_row::TRANSLATED, "network", "not specified", "default");
+    if (source_vm_.cards.empty() && !inv_.has("--network")) {
+      // Every VM has a NIC. One that was described without any must not gain access to a network.
+      const bool had_none = source_vm_.kind != "disk";
+      if (had_none && spec_.disconnected().empty()) spec_.add_disconnected("default");
+      add_row(report_row::TRANSLATED, "network", had_none ? "none" : "not specified",
+              had_none ? "a disconnected NIC" : "default");
+    }
     for (int n = 0; const auto& card : source_vm_.cards) {
       const auto what = "NIC " + std::to_string(++n);
       const auto was = card.network.empty()
