@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "messages/errc.hpp"
+#include "runtime/api/least_roles.hpp"
 #include "runtime/api/result_schemas.hpp"
 #include "runtime/api/routes.hpp"
 #include "runtime/base/text/units.hpp"
@@ -187,6 +188,8 @@ json operation_of(const route& r, const result_schemas& results) {
   if (!follows) out["x-usage"] = cli::usage_of(*r.spec);
   if (auto name = r.spec->name(); !follows) out["x-command"] = std::move(name);
   if (const auto level = r.spec->declares.level) out["x-feature-level"] = *level;
+  const auto needs = least_role_of(r.spec->name(), r.reads);
+  out["x-role"] = {{"role", needs.role}, {"all_tenants", needs.is_in_all_tenants}};
   if (!r.reads) out["x-consequence"] = consequence_of(*r.spec);
   if (r.spec->starts_task() && !r.has_file()) {
     auto& task = out["x-task"] = json::object();

@@ -177,6 +177,7 @@ const vm_key vm_keys[] = {
     {"copies", [](const pb::Vm& vm) -> json { return vm.spec().copies(); }},
     {"misplaced_replicas", [](const pb::Vm& vm) -> json { return rejected_json(vm.misplaced()); }},
     {"copy_lag_seconds", [](const pb::Vm& vm) -> json { return vm.spec().copy_lag_seconds(); }},
+    {"to_trash", [](const pb::Vm& vm) -> json { return vm.has_trashing(); }},
     {"move_to", [](const pb::Vm& vm) -> json { return vm.move_to(); }},
     {"move", [](const pb::Vm& vm) -> json { return migration_json(vm); }},
     {"last_move", [](const pb::Vm& vm) -> json { return last_migration_json(vm); }},
