@@ -20,7 +20,7 @@ set(full api/fuzz_test api/operations_test page/add_host_test page/backups_test
   stores/site_test stores/suspect_test vm/away_test vm/cloud_init_test vm/identity_test vm/lan_test vm/service_test
   vm/soak_test vm/takeover_test vm/warm_cluster_test host/bond_test stores/replace_test images/real_guest_test
   terraform/keys_test stores/standby_sqlite_test compat/hardware_test compat/processors_test
-  walk/tasks_test host/zfs_test)
+  walk/tasks_test host/zfs_test page/failures_test api/roles_test)
 blixard_claim(files */*_test.py)
 foreach(file IN LISTS files)
   string(REGEX MATCH "([^/]+)/[^/]+_test.py$" name "${file}")

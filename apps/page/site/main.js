@@ -1,5 +1,5 @@
 // The entry point of the web UI. Selects the screen for the current URL and renders it inside the layout.
-import { closeDialog, dialog } from './components/dialog.js';
+import { closeAllDialogs, dialog } from './components/dialog.js';
 import { errorNotice } from './components/error_notice.js';
 import { openForm } from './components/form.js';
 import { setFormOpener } from './components/message.js';
@@ -7,13 +7,14 @@ import { toasts } from './components/toasts.js';
 import { hasNodeNames } from './data/cluster.js';
 import { commands } from './data/commands.js';
 import { connection, outage, startConnection } from './data/connection.js';
+import { followRoles } from './data/query.js';
 import { finishSso } from './data/sso.js';
 import { onKey } from './keys.js';
 import { layout } from './layout.js';
-import { currentRoute } from './lib/route.js';
+import { currentRoute, keepScrollPositions } from './lib/route.js';
 import { draw, h, redraw } from './lib/view.js';
 import { overview } from './screens/overview.js';
-import { signInScreen } from './screens/sign_in.js';
+import { noRoleScreen, signInScreen } from './screens/sign_in.js';
 import { fetchWindow, vmList } from './screens/vms.js';
 
 const PREFETCH_MS = 1000;
@@ -47,6 +48,8 @@ function screen() {
 
 function page() {
   if (connection.who === null) return signInScreen();
+  if (connection.who) followRoles();
+  if (connection.who?.roles.length === 0) return noRoleScreen();
   if (!commands.size) {
     const failure = connection.failure ?? { message: 'This node is not responding' };
     return outage() && h('main.sign-in', h('h1', 'Blixard'), h('h2', 'You cannot sign in here'), errorNotice(failure));
@@ -62,10 +65,8 @@ const subPathNotice = () => h('main.sign-in', h('div.notice.warn', { role: 'aler
   h('p', `It was opened below ${location.pathname}, where other applications on ${location.hostname} would get its ` +
     'session. Let the proxy serve it at the root of another name, such as https://blixard.example.org/.')));
 
-addEventListener('hashchange', () => {
-  scrollTo(0, 0);
-  closeDialog();
-});
+addEventListener('hashchange', closeAllDialogs);
+keepScrollPositions();
 addEventListener('resize', redraw);
 setFormOpener(openForm);
 if (['/', '/index.html'].includes(location.pathname)) {

@@ -21,6 +21,7 @@ FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--d
          "--disable-lcd-text",
          "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup"]  # hidden pages that double the time to start
 NAVIGATION_ERRORS = "script timeout|navigat|unloaded|context|belong to the document"
+NOVNC_ERRORS = r'/novnc\.js \S+ "(Failed when connecting: Connection closed|Disconnection timed out)'
 # Finds a visible, enabled element by its label. If a dialog is open, searches only that dialog.
 FIND = """
     const [selector, text] = arguments, root = document.querySelector('dialog[open]') ?? document;
@@ -161,8 +162,8 @@ class Browser:
     def console_errors(self):
         """Returns the errors in the browser console since the last call, except for failed network requests.
 
-        noVNC logs its own, when the screen of a VM is open while that starts or stops.
+        noVNC logs its own, when the screen of a VM is open while that starts or stops, or its node dies.
         """
         return [entry["message"] for entry in self.call("/se/log", {"type": "browser"})
                 if entry["level"] == "SEVERE" and entry["source"] != "network"
-                and not re.search(r'/novnc\.js \S+ "Failed when connecting: Connection closed', entry["message"])]
+                and not re.search(NOVNC_ERRORS, entry["message"])]

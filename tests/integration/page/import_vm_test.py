@@ -7,6 +7,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import vmware_export  # noqa: E402
+from browser import BACKSPACE  # noqa: E402
 from harness import main  # noqa: E402
 from task_case import EmptyCluster, TaskCase  # noqa: E402
 
@@ -62,20 +63,27 @@ class ImportVm(TaskCase):
         b.click("vm import (upload)", ".palette code")
         b.choose_file("Files", "\n".join(map(str, files)))
         b.click("Next")
-        b.sees(r"1.conf \(mail\), 2.conf \(wiki\)", "dialog .error")
-        b.fill("VM to import", "wiki")
+        b.sees(r"1.conf \(mail\), 2.conf \(wiki\)", "dialog [role=alert]")
+        b.fill("VM", "wiki")
         b.click("Next")
         b.sees("vm-2-disk-0' is not in the upload", "dialog [role=alert]")
         self.look("problems")
         b.click("Back", "dialog button")
-        b.fill("VM to import", "mail")
+        b.fill("VM", "mail")
         b.click("Next")
         b.click("Import anyway")
+        b.fill("Memory", "many")
+        b.sees("This is not possible yet: “Memory”.*many", ".dry-run")
+        b.fill("Memory", "48M")
+        b.sees("48M", "dialog .report")
+        b.fill("Memory", BACKSPACE)
+        b.sees("^(?!.*48M).*none → a disconnected NIC", "dialog .report")
+        self.assertNotIn("48M", b.run("return document.getElementById('field-memory').placeholder"))
         b.sees("Lost.*usb0.*will be uploaded", "dialog")
         b.run("document.querySelector('dialog .report').scrollIntoView()")
         self.look("report")
         b.click("Import", "dialog .primary")
-        self.assert_imported("mail", disk, self.directory)
+        self.assertEqual(self.assert_imported("mail", disk, self.directory)["disconnected"], ["default"])
         b.click("Open the VM")
         self.check_clone("mail")
 

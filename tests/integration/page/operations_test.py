@@ -149,7 +149,7 @@ class Operations(PageCase):
         self.blixard("vm set qa --ttl never")
         self.blixard("vm delete qa --yes")
         self.open("activity")
-        b.click("Delete permanently")
+        self.act("qa", "Delete permanently")
         self.submit("Delete")
         eventually("the trash is empty", lambda: not self.blixard("trash list")["vms"])
 

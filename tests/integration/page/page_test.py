@@ -130,8 +130,9 @@ class WebUiTest(PageCase):
             self.demo.shell("blixard vm delete old --tenant crm")
             self.demo.shell("blixard wait vm old --for deleted --tenant crm")
         self.open("activity")
-        b.sees(r"^crm/old deleted .* crm/old deleted", ".items")
-        b.click("Undelete", ".items li:nth-child(2) button")
+        b.sees(r"^crm/old crm/old", "[aria-label='Deleted VMs'] td a")
+        b.click("Actions for crm/old", "tr:nth-child(2) summary")
+        b.click("Undelete", ".menu button")
         b.click("Undelete")
         self.addCleanup(self.demo.shell, "blixard vm delete old --now --tenant crm")
         b.sees("Size 1 vCPU, 100M", "main")
@@ -182,7 +183,7 @@ class WebUiTest(PageCase):
         b.click("Edit")
         b.fill("Label", "a=1")
         self.submit("Save")
-        b.sees(r"1 warning\s+--iops and --bandwidth have no effect, because the VM has no disk", ".toasts")
+        b.sees(r"1 warning\s+“IOPS” and “Bandwidth” have no effect, because the VM has no disk", ".toasts")
         self.inspect("warning")
 
     def test_an_edit_sends_only_the_changes_and_is_refused_after_another_change(self):
@@ -254,6 +255,7 @@ class WebUiTest(PageCase):
         b.sees("^Explain placement vm explain Show log vm logs Show as YAML export$", ".title .menu button")
         self.open("")
         b.keys(":vm stop" + ENTER)
+        b.fill("Tenant", "default")
         b.fill("Name", "mail" + ENTER)
         b.sees(r"dora is .*viewer.* access grant dora operator", "dialog [role=alert]")
         self.assertEqual(self.demo.vm("mail")["desired"], "running")

@@ -3,6 +3,7 @@ import { action, taskAction } from '../components/buttons.js';
 import { runOrAsk } from '../components/form.js';
 import { messageView } from '../components/message.js';
 import { notifyDone } from '../components/run.js';
+import { firstOf } from '../components/widgets.js';
 import { fullName, nodeName, pools } from '../data/cluster.js';
 import { connection } from '../data/connection.js';
 import { forecastText, outcomeText } from '../data/forecast.js';
@@ -77,13 +78,13 @@ function copyNote({ id }) {
 
 function forecast({ value, failure }, note) {
   if (!value) return h('div.notice.idle', h('p', failure ? messageView(failure.message) : 'Computing the preview…'));
-  const more = value.vms.length > LISTED_VMS_MAX;
+  const { shown, more } = firstOf('forecast', value.vms, LISTED_VMS_MAX);
   return h('div.notice', { class: value.ok ? 'good' : 'warn' },
     h('h3', forecastText({ ...value, majority: true })),
     note,
     value.risk && h('p', `Without this node, ${value.risk}.`),
-    value.vms.length > 0 && h('dl.reasons', value.vms.slice(0, LISTED_VMS_MAX).map(vm => h('div',
+    value.vms.length > 0 && h('dl.reasons', shown.map(vm => h('div',
       h('dt', fullName(vm)),
-      h('dd', vm.to ? migrationText(vm) : messageView([outcomeText(vm.fate), vm.note].filter(Boolean).join(': '))))),
-    more && h('div', h('dt', '…'))));
+      h('dd', vm.to ? migrationText(vm) : messageView([outcomeText(vm.fate), vm.note].filter(Boolean).join(': ')))))),
+    more);
 }

@@ -70,8 +70,9 @@ const createSimilar = vm => vmForm(vm, 'vm create', 'Create a similar VM', 'like
   done: notifyCreated,
 });
 
-/** Returns the menu item that starts a migration, or that cancels the one in progress. */
+/** Returns the menu item that starts a migration, or that cancels the one in progress. A VM without a node has none. */
 function migrateItem(vm) {
+  if (!vm.node) return null;
   if (!vm.move_to) return { title: 'Migrate to another node', note: 'vm migrate', run: () => openMigrate(vm) };
   const title = 'Cancel the migration';
   const options = { button: 'Abort', first: [], targets: [{ ...vmParams(vm), abort: true }] };

@@ -31,12 +31,12 @@ export const runVmAction = (verb, vms) => runOrAsk(`vm ${verb}`, byTenant(vms), 
   text: vms.length > 1 ? shortList(vms.map(fullName), 8) : '',
   button: capitalize(verb),
   without: ['label', 'tenant'],
-  ...verb === 'delete' && { done: (_, line, values) => onDeleted(vms, line, values) },
+  ...verb === 'delete' && { done: (result, line) => onDeleted(vms, result, line) },
 });
 
 /** A guest whose disk is kept may still be shutting down. */
-function onDeleted(vms, line, { now, keep_disk }) {
-  const undo = vms.length === 1 && !now && !keep_disk ? { title: 'Undo', run: () => undelete(vms[0]) } : undefined;
+function onDeleted(vms, result, line) {
+  const undo = vms.length === 1 && result.to_trash ? { title: 'Undo', run: () => undelete(result) } : undefined;
   notifyDone(`${subject(vms)}: deletion requested`, line, undo);
   if (link(currentRoute().path) === vmLink(vms[0])) navigate(listLink());
 }
@@ -52,3 +52,6 @@ export const undelete = vm => openForm('vm undelete', {
     navigate(vmLink(restored));
   },
 });
+
+/** The node sorts only each page of `trash list`. */
+export const newestDeletedFirst = ({ vms }) => vms.toSorted((a, b) => b.deleted_ms - a.deleted_ms);

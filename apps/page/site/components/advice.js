@@ -42,10 +42,23 @@ function actionOf(problem, way, { action, command: words, node }) {
   if (href) return { title, href };
   const { command, values } = parseCommand(words.filter(word => word !== '--wait').map(quoted).join(' ')) ?? {};
   const text = way.when ? `Only ${way.when}.` : undefined;
-  return command && mayRun(command) && {
+  if (!command || !mayRun(command, values.tenant)) return null;
+  // The arguments say what the problem is about, so they are not offered for a change. NAME is a placeholder.
+  const isFixed = ([key, value]) => command.reads ||
+    !command.fields.find(field => field.name === key).flag && !/^[A-Z]+$/.test(value);
+  const fixed = Object.entries(values).filter(isFixed);
+  const open = Object.entries(values).filter(entry => !isFixed(entry));
+  const subject = command.reads ? [] : fixed.map(([key, value]) =>
+    key === 'node' && nodeName(Number(value)) || value);
+  return {
     title: way.loses_data && action === 'run' ? `${title} (loses data)` : title,
-    run: () => openForm(command.name,
-      { title, text, ...command.reads ? { targets: [values] } : { values }, first: Object.keys(values) }),
+    run: () => openForm(command.name, {
+      title: [title, subject.join(' ')].filter(Boolean).join(': '),
+      text,
+      targets: [Object.fromEntries(fixed)],
+      values: Object.fromEntries(open),
+      first: open.map(([key]) => key),
+    }),
   };
 }
 

@@ -2,7 +2,7 @@
 // disabled while the connection is down.
 import { commands, destroys } from '../data/commands.js';
 import { outage } from '../data/connection.js';
-import { hasRole, isOperator } from '../data/permissions.js';
+import { hasRole, isOperator, mayRun } from '../data/permissions.js';
 import { currentRoute } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { openEditForm } from './edit_form.js';
@@ -34,7 +34,7 @@ export function action(title, command, [role, tenant], { of = '', ...options } =
   return {
     title,
     note: commands.get(command).words,
-    isAllowed: hasRole(role, tenant),
+    isAllowed: hasRole(role, tenant) && mayRun(commands.get(command)),
     run: () => options.show ? openEditForm(command, form) : openForm(command, form),
   };
 }
@@ -44,8 +44,12 @@ export function action(title, command, [role, tenant], { of = '', ...options } =
  *
  * @type {(title: string, note: string, needs: string[], run: () => void) => any}
  */
-export const taskAction = (title, note, [role, tenant], run) =>
-  ({ title, note, isAllowed: hasRole(role, tenant), run: () => run() });
+export const taskAction = (title, note, [role, tenant], run) => ({
+  title,
+  note,
+  isAllowed: hasRole(role, tenant) && mayRun(commands.get(note) ?? commands.get(`${note} (upload)`)),
+  run: () => run(),
+});
 
 export const actionButton = ({ title, run, isAllowed }, classes = 'small') =>
   isAllowed && h('button', { key: title, class: classes, disabled: Boolean(outage()), onclick: run }, title);

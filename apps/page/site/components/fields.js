@@ -1,5 +1,6 @@
 // Renders a command's argument or flag as a form field, and converts the input to a request parameter.
 import { choicesFor } from '../data/choices.js';
+import { parameterLabel } from '../data/terms.js';
 import { capitalize } from '../lib/format.js';
 import { canHashPasswords, hashPassword } from '../lib/password.js';
 import { quoted, split } from '../lib/shell.js';
@@ -9,11 +10,6 @@ import { messageView } from './message.js';
 const OPTIONS_MAX = 200;
 const CHIPS_MAX = 8;
 const WIDE_FIELDS = ['command', 'append', 'url', 'value', 'webhook', 'heartbeat', 'issuer'];
-const SPELLING = {
-  vcpus: 'vCPUs', cpu: 'CPU', vm: 'VM', vms: 'VMs', ip: 'IP', ssh: 'SSH', id: 'ID', url: 'URL', dns: 'DNS', nat: 'NAT',
-  mac: 'MAC', tpm: 'TPM', os: 'OS', ttl: 'TTL', uuid: 'UUID', iops: 'IOPS', cdrom: 'CD drive', dhcp: 'DHCP',
-  vlan: 'VLAN', smtp: 'SMTP', ca: 'CA', dir: 'Directory', env: 'Environment',
-};
 
 /** Keys of a form's `typed`: the password, and a promise that resolves once its hash is in its field. */
 const PASSWORD = Symbol('password');
@@ -21,8 +17,7 @@ export const HASHED = Symbol('hashed');
 
 export const isPassword = ({ name }) => name === 'password_hash' && canHashPasswords;
 
-export const labelOf = ({ name }) => isPassword({ name }) ? 'Password'
-  : name.split('_').map((word, i) => SPELLING[word] ?? (i ? word : capitalize(word))).join(' ');
+export const labelOf = ({ name }) => isPassword({ name }) ? 'Password' : parameterLabel(name);
 
 const usageOf = ({ flag, valueName, repeated }) => `${flag} ${valueName}${repeated ? ' …' : ''}`;
 
@@ -57,8 +52,8 @@ export function fieldOfFailure({ code, message }, fields, values) {
       : named.find(field => message.includes(field.name)) ?? named[0]);
 }
 
-export const failureText = ({ message, hint }) =>
-  messageView([message.replace(/^[\w-]+: /, ''), hint].filter(Boolean).join('; '));
+export const failureText = ({ message, hint, command }) =>
+  messageView([message.replace(/^[\w-]+: /, ''), hint].filter(Boolean).join('; '), command);
 
 /** `failure` is the error to show beside the field, if any. */
 export function fieldView(field, typed, { autofocus = false, failure = null, placeholder = field.defaultValue }) {

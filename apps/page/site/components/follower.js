@@ -5,7 +5,7 @@ import { hasTransientError } from '../data/query.js';
 import { capitalize, plural } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { messageView } from './message.js';
-import { badge, meter } from './widgets.js';
+import { badge, firstOf, meter } from './widgets.js';
 
 const POLL_MS = 500;
 const STEPS_MAX = 12;
@@ -15,6 +15,10 @@ const STEP_STYLES = {
   done: ['good', 'check'],
   failed: ['bad', 'warning'],
 };
+
+export const failureOf = ({ state, error }) => Object.assign(
+  new Failure({ op: 'fail', error: error ?? { code: 'cancelled', message: 'The task was cancelled' } }),
+  { isCancelled: state === 'cancelled' });
 
 /** Calls `onChange` with the task until it has ended. Throws unless it has succeeded. It outlasts an outage. */
 export async function follow(id, onChange) {
@@ -27,9 +31,7 @@ export async function follow(id, onChange) {
     if (task) onChange(task);
     hasSteps ||= task?.total_steps > 0;
     if (task?.state === 'done') return;
-    if (['failed', 'cancelled'].includes(task?.state)) {
-      throw new Failure({ op: 'fail', error: task.error ?? { code: 'cancelled', message: 'The task was cancelled' } });
-    }
+    if (['failed', 'cancelled'].includes(task?.state)) throw failureOf(task);
     await new Promise(resolve => setTimeout(resolve, POLL_MS));
   }
 }
@@ -50,10 +52,11 @@ function stepView({ what, state, progress, error }) {
 export function stepsView(task) {
   const { steps = [] } = task;
   const urgency = step => ['pending', 'running', 'failed'].indexOf(step.state);
-  const shown = steps.length > STEPS_MAX ? steps.toSorted((a, b) => urgency(b) - urgency(a)) : steps;
+  const sorted = steps.length > STEPS_MAX ? steps.toSorted((a, b) => urgency(b) - urgency(a)) : steps;
+  const { shown, more } = firstOf('steps', sorted, STEPS_MAX);
   return h('div.follower',
-    h('ol.steps', shown.slice(0, STEPS_MAX).map(stepView)),
-    steps.length > STEPS_MAX && h('small', `and ${plural(steps.length - STEPS_MAX, 'more step')}`),
+    h('ol.steps', shown.map(stepView)),
+    more,
     task.waits.map(wait => h('p.muted', messageView(wait.text))),
     task.state === 'running' && progressView(task));
 }

@@ -2,6 +2,7 @@
 // user types, and keeps the input if the command fails. A command that stops or destroys something is tried first.
 import { commands, declaredHarm } from '../data/commands.js';
 import { outage } from '../data/connection.js';
+import { defaultTenantFor } from '../data/permissions.js';
 import { capitalize } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
 import { commandBox } from './command_box.js';
@@ -13,14 +14,14 @@ import { followerView, stepsView } from './follower.js';
 import { icon } from './icons.js';
 import { sentenceView } from './message.js';
 import { hasContent, resultView } from './result.js';
-import { commandLines, notifyDone, notifyFailed, sendAll } from './run.js';
+import { commandLines, notifyDone, notifyFailed, notifyStarted, sendAll } from './run.js';
 import { toast } from './toasts.js';
 import { badge } from './widgets.js';
 
 const FIRST_MAX = 6;
 export const DRY_RUN_DELAY_MS = 350;
-/** These commands return as soon as their work has started. */
-const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'cluster maintain', 'policy run'];
+/** These commands return as soon as their work has started, and it is not a single task. */
+const BACKGROUND_COMMANDS = ['policy run'];
 
 /**
  * @typedef {object} Options
@@ -42,7 +43,8 @@ const BACKGROUND_COMMANDS = ['vm migrate', 'disk verify', 'cluster maintain', 'p
 /** @param {string} name @param {Options} options */
 export function openForm(name, options = {}) {
   const command = commands.get(name);
-  const { targets = [{}], values = {}, without = [] } = options;
+  const { targets = [{}], without = [] } = options;
+  const values = { ...!options.editor && defaultTenantFor(command), ...options.values };
   const omitted = [...without, ...command.task ? ['wait', 'no_wait'] : []];
   const fields = command.fields.filter(field => !targets.some(target => field.name in target) &&
     !omitted.includes(field.name));
@@ -62,7 +64,7 @@ export function openForm(name, options = {}) {
     dismiss: options.dismiss ?? (named(fields, ['cancel']).length ? 'Close' : 'Cancel'),
     close: null,
   };
-  form.close = openDialog(options.title ?? name, () => formView(form));
+  form.close = openDialog(options.title ?? name, () => formView(form), { isForm: true });
   if (command.reads && !fields.some(field => field.required) && !outage()) submit(form);
 }
 
@@ -148,13 +150,14 @@ async function submit(form) {
       redraw();
     };
     const result = await sendAll(command.name, requests, form.keys, { revision: form.editor?.revision(), onTask });
-    if (!form.done && (command.reads || hasContent(result))) {
+    if (result?.dry_run || !form.done && (command.reads || hasContent(result))) {
       form.result = result;
       if (form.isClosed && !command.reads) toast(() => [resultView(result), commandBox(line)], { persistent: true });
     } else {
       form.close();
       if (form.done) form.done(result, line, requests[0]);
-      else notifyDone(BACKGROUND_COMMANDS.includes(command.name) ? 'Started' : 'Done', line);
+      else if (result?.runningTask || BACKGROUND_COMMANDS.includes(command.name)) notifyStarted('Started', line);
+      else notifyDone('Done', line);
     }
   } catch (failure) {
     Object.assign(form, { failure, failedField: locate(form, failure) });
@@ -163,6 +166,12 @@ async function submit(form) {
   form.busy = false;
   redraw();
   if (form.failedField) queueMicrotask(() => document.getElementById(`field-${form.failedField?.name}`)?.focus());
+}
+
+/** A form that is not shown reports its outcome in a notification. */
+export function trackClosing(form) {
+  form.isClosed = false;
+  return () => { form.isClosed = true; };
 }
 
 export const reveal = element => element.scrollIntoView({ block: 'nearest' });
@@ -190,7 +199,7 @@ function formView(form) {
   };
   const preview = !failure && form.preview?.(requests[0]);
   const forgetFailure = () => { form.failure = null; };
-  return h('form', { onsubmit, mount: () => () => { form.isClosed = true; } },
+  return h('form', { onsubmit, mount: () => trackClosing(form) },
     h('div.dialog-body', { tabindex: -1 }, form.busy && form.task ? followerView(form.task) : [
       h('p.muted', form.text ?? `${capitalize(command.summary)}.`),
       consequencesView({ command: command.name, values: requests[0] }, trial.result),
@@ -220,7 +229,7 @@ function formView(form) {
 }
 
 const trialFailure = ({ failure, field }) => failure && badge('warn', 'warning', field
-  ? `Check the field "${labelOf(field)}".` : h('span', sentenceView(failure.message.split('\n')[0])));
+  ? `Check the field "${labelOf(field)}".` : h('span', sentenceView(failure.message.split('\n')[0], failure.command)));
 
 /** A closed group shows the values that are set in it. */
 export function groupView(group, typed, view) {

@@ -4,8 +4,9 @@ import { plural } from '../lib/format.js';
 import { currentRoute, link } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { adviceButtons } from './advice.js';
+import { inertMessageView } from './message.js';
 import { timeView } from './time.js';
-import { badge, card, isError, stateBadge } from './widgets.js';
+import { badge, card, firstOf, isError, stateBadge } from './widgets.js';
 
 const ISSUES_MAX = 12;
 
@@ -27,16 +28,17 @@ export const statusHeading = (issues, allWell, subtitle = null, ...buttons) => h
 export const objectHeading = (parent, name, subtitle = null, buttons = null) => h('header.title',
   h('div', h('h1', h('a.muted', { href: parent.href }, parent.title), h('span.slash', '/'), name), subtitle), buttons);
 
-export const issueCard = issues => issues?.length > 0 &&
-  card('Needs attention', issues.length > ISSUES_MAX && h('small', `the first ${ISSUES_MAX}`),
-    h('ul.issues', issues.slice(0, ISSUES_MAX).map(issueRow)));
+export function issueCard(issues) {
+  const { shown, more } = firstOf('issues', issues ?? [], ISSUES_MAX);
+  return shown.length > 0 && card('Needs attention', null, h('ul.issues', shown.map(issueRow)), more);
+}
 
 function issueRow({ state, name, text, href = '', problem = null }) {
   const [screen] = href.match(/\w+/) ?? [];
   const title = { vm: 'Open the VM', vms: 'Show the VMs', node: 'Open the node' }[screen] ?? `Go to ${screen}`;
   const isElsewhere = href !== '' && href !== location.hash && href !== link(currentRoute().path);
   return h('li', stateBadge(state),
-    h('div', h('b', name), h('p.muted', text.split('`').map((part, i) => i % 2 ? h('code', part) : part)),
+    h('div', h('b', inertMessageView(name)), h('p.muted', inertMessageView(text)),
       h('div.buttons', adviceButtons(problem, [isElsewhere && { title, href }]))),
     problem && h('small', timeView(problem.since_ms)));
 }

@@ -1,9 +1,16 @@
-// Renders messages from the node. Node ids are replaced with names, and quoted commands become buttons.
+// Renders messages from the node, which are written for a terminal, in the terms of the web UI. Node ids become names,
+// flags become the labels of their fields, and quoted commands become buttons.
 import { withNodeNames } from '../data/cluster.js';
-import { parseCommand } from '../data/commands.js';
+import { commands, parseCommand } from '../data/commands.js';
 import { mayRun } from '../data/permissions.js';
-import { capitalize } from '../lib/format.js';
+import { parameterLabel } from '../data/terms.js';
+import { capitalize, shortList } from '../lib/format.js';
 import { h } from '../lib/view.js';
+
+/** A button's form shows these, and its label need not. */
+const UNSPOKEN = ['tenant', 'wait', 'yes'];
+/** A flag with its placeholder, or else text in quotes, which is the user's. */
+const FLAG_OR_QUOTE = /(?<!\w)(?:'[^']*'|"[^"]*"|(--[a-z][a-z0-9-]*)(?: [A-Z][A-Z=:]*\b)?)/g;
 
 let openForm = null;
 
@@ -12,14 +19,51 @@ export function setFormOpener(opener) {
   openForm = opener;
 }
 
-/** Renders a message. A command in backticks becomes a button that opens the prefilled form. */
-export const messageView = text => withNodeNames(text).split(/`([^`]+)`/).map((part, i) => {
-  if (i % 2 === 0) return part;
-  const { command, values } = parseCommand(part) ?? {};
-  if (!command || !mayRun(command)) return h('code', part);
-  return h('button.inline', { type: 'button', onclick: () => openForm(command.name, { values }) }, h('code', part));
+const fieldText = ({ name }) => `“${parameterLabel(name)}”`;
+
+/** Other flags stay, because they belong to a node or to another program. */
+const withLabels = (text, commandName) => text.replace(FLAG_OR_QUOTE, (all, flag) => {
+  const field = flag && commands.get(commandName)?.fields.find(one => one.flag === flag);
+  return field ? fieldText(field) : all;
 });
 
+/** Returns "vm set web with “Memory” 2G" for `vm set web --memory 2G`. */
+function commandText({ command, values }) {
+  const given = command.fields.filter(({ name }) => name in values);
+  const flags = given.filter(field => field.flag && !UNSPOKEN.includes(field.name))
+    .map(field => [fieldText(field), field.isSwitch ? [] : values[field.name]].flat().join(' '));
+  return [command.name, ...given.filter(field => !field.flag).flatMap(field => values[field.name]),
+    ...flags.length ? ['with', shortList(flags, flags.length)] : []].join(' ');
+}
+
+/** What is quoted but is no command of the web UI is meant for a terminal, and stays as it is. */
+const partsOf = (text, commandName, commandView) => withNodeNames(text).split(/`([^`]+)`/).map((part, i) => {
+  if (i % 2 === 0) return withLabels(part, commandName);
+  const parsed = parseCommand(part);
+  return parsed ? commandView(parsed) : h('code', part);
+});
+
+const commandName = parsed => h('i', commandText(parsed));
+
+function commandButton(parsed) {
+  const { command, values } = parsed;
+  return !mayRun(command, values.tenant) ? commandName(parsed)
+    : h('button.inline', { type: 'button', onclick: () => openForm(command.name, { values }) }, commandText(parsed));
+}
+
+/** `about` is the command whose flags the message may name. */
+export const messageView = (text, about = '') => partsOf(text, about, commandButton);
+
+/** Like messageView(), without buttons: for a text that can quote a guest, or that is itself a label. */
+export const inertMessageView = (text, about = '') => partsOf(text, about, commandName);
+
 /** Like messageView(), but capitalises the first word if it is a common word rather than a name. */
-export const sentenceView = text =>
-  messageView(/^(no|the|there|it|its|an?|this|you) /.test(text) ? capitalize(text) : text);
+export const sentenceView = (text, about = '') =>
+  messageView(/^(no|the|there|it|its|an?|this|you) /.test(text) ? capitalize(text) : text, about);
+
+/** Renders the warnings and notes that came with a result (api.js), if any. */
+export function remarksView(result) {
+  const { warnings = [], notes = [], command = '' } = result?.remarks ?? {};
+  return result?.remarks && h('div.notice.remarks', { class: warnings.length ? 'warn' : 'idle', role: 'note' },
+    [...new Set([...warnings, ...notes])].map(text => h('p', sentenceView(text, command))));
+}

@@ -15,7 +15,7 @@ export function openPalette() {
   let selected = 0;
   const matches = () => {
     const words = query.toLowerCase().split(/\s+/);
-    const offered = [...commands.values()].filter(mayRun);
+    const offered = [...commands.values()].filter(command => mayRun(command));
     const matching = text => offered.filter(one => words.every(word => text(one).includes(word)));
     return [...new Set([...matching(one => one.name), ...matching(one => `${one.name} ${one.summary}`.toLowerCase())])];
   };

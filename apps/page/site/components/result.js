@@ -5,7 +5,8 @@ import { displayTerm } from '../data/terms.js';
 import { clock, size } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { commandBox } from './command_box.js';
-import { emptyNote } from './widgets.js';
+import { messageView, remarksView } from './message.js';
+import { emptyNote, firstOf } from './widgets.js';
 
 const ROWS_MAX = 200;
 const COLUMNS_MAX = 10;
@@ -19,7 +20,16 @@ export const hasContent = result =>
 
 const output = text => h('pre.output', { tabindex: 0 }, text);
 
-export function resultView(result) {
+export function resultView({ dry_run: isDryRun, remarks, consequences, log_index: _, runningTask: __, ...result }) {
+  return [
+    isDryRun && h('div.notice.idle', h('h3', 'This was a dry run. Nothing was changed.'),
+      consequences?.sentences.map(sentence => h('p', messageView(sentence)))),
+    remarksView({ remarks }),
+    contentView(result),
+  ];
+}
+
+function contentView(result) {
   if (isNewToken(result)) return [h('p', 'Copy the token now. It will not be shown again.'), commandBox(result.token)];
   if (result.invitations) {
     return [h('p', 'Run this command on the new host. It will not be shown again.'),
@@ -34,7 +44,7 @@ export function resultView(result) {
   if (result.backups) {
     return [table(result.backups.length ? result.backups : result.stores), result.notes.map(note => h('small', note))];
   }
-  const items = 'next' in result && Object.values(result).find(Array.isArray);
+  const items = ('next' in result || result.vms) && Object.values(result).find(Array.isArray);
   return items ? table(items, result.truncated) : output(JSON.stringify(result, null, 2));
 }
 
@@ -56,11 +66,12 @@ function cell(key, value) {
 function table(items, truncated) {
   if (!items.length) return emptyNote('No results.');
   const keys = Object.keys(items[0]).filter(key => items.some(item => cell(key, item[key]))).slice(0, COLUMNS_MAX);
+  const { shown, more } = firstOf('result', items, ROWS_MAX);
   return [
     h('div.card.scroll-x', { tabindex: 0 }, h('table',
       h('tr', keys.map(key => h('th', titleOf(key)))),
-      items.slice(0, ROWS_MAX).map(item => h('tr', keys.map(key => h('td', cell(key, item[key]))))))),
-    (truncated || items.length > ROWS_MAX) &&
-      h('small', 'The list is truncated. Use the command line to see all results.'),
+      shown.map(item => h('tr', keys.map(key => h('td', cell(key, item[key]))))))),
+    more,
+    truncated && h('small', 'There are more results. Raise the limit, or narrow the search.'),
   ];
 }

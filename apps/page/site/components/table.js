@@ -18,12 +18,13 @@ const PAGE_SIZE = 20;
  * @property {object[]} [add]                              the actions in the card's header
  * @property {any} [empty]                                 shown if there are no items
  * @property {boolean} [hasFilter]                        false if the screen has its own filter
+ * @property {number} [pageSize]
  */
 
-function viewOf({ title }) {
+function viewOf({ title, pageSize = PAGE_SIZE }) {
   const id = title.toLowerCase().replaceAll(' ', '_');
   const { query } = currentRoute();
-  return { id, filter: query[id] ?? '', offset: Math.max(0, parseInt(query[`${id}_from`]) || 0) };
+  return { id, pageSize, filter: query[id] ?? '', offset: Math.max(0, parseInt(query[`${id}_from`]) || 0) };
 }
 
 /**
@@ -34,12 +35,12 @@ function viewOf({ title }) {
  * @param {(value: any) => object[]} itemsOf
  */
 export function listCard(table, { value, failure }, itemsOf) {
-  const { filter, offset } = viewOf(table);
+  const { filter, offset, pageSize } = viewOf(table);
   const words = filter.toLowerCase().split(/\s+/).filter(Boolean);
   const matches = item => words.every(word => `${table.nameOf(item)} ${textOf(item)}`.toLowerCase().includes(word));
   const all = value && itemsOf(value).filter(matches);
-  return tableCard(table, all?.slice(offset, offset + PAGE_SIZE), all?.length, failure,
-    value?.truncated && emptyNote('The list is truncated. Use the command line to see the rest.'));
+  return tableCard(table, all?.slice(offset, offset + pageSize), all?.length, failure,
+    value?.truncated && emptyNote('This list is too long to be shown whole.'));
 }
 
 /** Returns the strings in an item, except for random ids, in which almost any digit would match. */
@@ -61,8 +62,8 @@ export function vmCard(table, { terms = '', fields, everyMs = 30000, rowsOf = vm
 
 function tableCard(table, items, count, failure, note = null) {
   const { title, add = [], empty = 'None.', hasFilter = true } = table;
-  const { id, filter, offset } = viewOf(table);
-  const isLong = count > PAGE_SIZE || offset > 0;
+  const { id, filter, offset, pageSize } = viewOf(table);
+  const isLong = count > pageSize || offset > 0;
   const header = [
     hasFilter && (isLong || filter) && h('input.filter', {
       type: 'search',
@@ -75,7 +76,7 @@ function tableCard(table, items, count, failure, note = null) {
   ];
   const content = () => items.length ? tableView(table, items) : emptyNote(isLong || filter ? 'No matches.' : empty);
   return card(title, header, failure && errorNotice(failure),
-    items ? content() : !failure && emptyNote('Loading…'), isLong && pager(id, offset, count ?? 0), note);
+    items ? content() : !failure && emptyNote('Loading…'), isLong && pager(viewOf(table), count ?? 0), note);
 }
 
 /** Omits columns that are empty in all rows. */
@@ -92,10 +93,10 @@ export function tableView({ columns, nameOf, actions = null }, items) {
       hasMenus && h('td.actions', menus[i])))));
 }
 
-function pager(id, offset, count) {
+function pager({ id, offset, pageSize }, count) {
   const button = (title, to, isPossible) => h('button.plain.small',
     { disabled: !isPossible, onclick: () => updateQuery({ [`${id}_from`]: Math.max(0, to) }) }, title);
-  const end = Math.min(count, offset + PAGE_SIZE);
+  const end = Math.min(count, offset + pageSize);
   return h('footer.pager', h('small', offset < end && `${number(offset + 1)} to ${number(end)} of ${number(count)}`),
-    button('Previous', Math.min(offset, count) - PAGE_SIZE, offset > 0), button('Next', end, end < count));
+    button('Previous', Math.min(offset, count) - pageSize, offset > 0), button('Next', end, end < count));
 }

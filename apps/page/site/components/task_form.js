@@ -10,8 +10,9 @@ import { openDialog } from './dialog.js';
 import { errorNotice } from './error_notice.js';
 import { HASHED, fieldOfFailure } from './fields.js';
 import { followerView, stepsView } from './follower.js';
-import { DRY_RUN_DELAY_MS, reveal } from './form.js';
+import { DRY_RUN_DELAY_MS, reveal, trackClosing } from './form.js';
 import { icon } from './icons.js';
+import { inertMessageView } from './message.js';
 import { notifyFailed, sendAll } from './run.js';
 import { toast } from './toasts.js';
 import { badge } from './widgets.js';
@@ -27,6 +28,7 @@ import { badge } from './widgets.js';
  *
  * @typedef {object} Page
  * @property {any} body
+ * @property {any} [report]  long content, which comes after the inputs and any error
  * @property {string} button
  * @property {Step[]} steps  run in order; false entries are skipped. A retry does not repeat those that succeeded.
  * @property {Step} [check]  a dry run, made while the user types. Its `value` or `failure` appears in `form.checked`.
@@ -34,7 +36,7 @@ import { badge } from './widgets.js';
  * @property {boolean} [isBlocked]  disables the button
  * @property {() => void} [back]
  * @property {(result: any) => void} [next]  gets the last step's result, and the form stays open
- * @property {(result: any, line: string) => any} [done]  may return a render function that replaces the form
+ * @property {(result: any, line: string, all: any[]) => any} [done]  may return a render function to replace the form
  */
 
 /** @param {string} title @param {object} state @param {(form: any) => Page} render */
@@ -42,7 +44,7 @@ export function openTask(title, state, render) {
   const form = {
     state, render, checked: { request: '' }, keys: new Map(), results: new Map(), inputs: new Set(), close: null,
   };
-  form.close = openDialog(title, () => taskView(form));
+  form.close = openDialog(title, () => taskView(form), { isForm: true });
 }
 
 const isGiven = value => value != null && value !== false && value.length !== 0;
@@ -79,8 +81,9 @@ function watchInput(form, { check }) {
     .then(outcome => Object.assign(checked, outcome, { isPending: false })).then(redraw), DRY_RUN_DELAY_MS);
 }
 
+/** Returns the result of each step. */
 async function runSteps(form, steps) {
-  let result;
+  const results = [];
   const onTask = task => {
     form.task = task;
     redraw();
@@ -89,12 +92,13 @@ async function runSteps(form, steps) {
     form.running = step;
     redraw();
     const send = step.send ?? (values => sendAll(step.command, [values], form.keys, { onTask }));
-    result = form.results.get(keyOf(step)) ??
+    const result = form.results.get(keyOf(step)) ??
       await send(valuesOf(step)).catch(failure => Promise.reject(located(form, failure, step)));
     form.results.set(keyOf(step), result ?? {});
+    results.push(result);
   }
   form.results.clear();
-  return result;
+  return results;
 }
 
 async function submit(form) {
@@ -107,9 +111,9 @@ async function submit(form) {
   const warn = event => form.task || event.preventDefault();
   addEventListener('beforeunload', warn);
   try {
-    const result = await runSteps(form, stepsOf(page));
-    if (page.next) page.next(result);
-    else finish(form, page.done(result, line));
+    const results = await runSteps(form, stepsOf(page));
+    if (page.next) page.next(results.at(-1));
+    else finish(form, page.done(results.at(-1), line, results));
   } catch (failure) {
     form.failure = failure;
     if (form.isClosed) notifyFailed(failure, line);
@@ -137,11 +141,15 @@ function failureView(form, failure, steps) {
     applied.length > 0 && [h('small', 'Already done:'), commandBox(linesOf(applied))]);
 }
 
+/** The footer repeats the reason, because a long form may have scrolled it out of sight. */
+export const notPossibleYet = ({ message, command = '' }) =>
+  badge('warn', 'warning', h('span', 'This is not possible yet: ', inertMessageView(message.split('\n')[0], command)));
+
 function statusView({ running, checked, failure, task }, page) {
   if (running && task) return null;
   if (running?.text) return [badge('busy', 'spinner', `${running.text}…`), running.progress?.()];
   if (failure) return badge('warn', 'warning', 'This was not completed; the reason is shown above.');
-  if (checked.failure) return badge('warn', 'warning', 'This is not possible yet; the reason is shown above.');
+  if (checked.failure) return notPossibleYet(checked.failure);
   return page.summary || checked.isPending && badge('idle', 'spinner', 'Checking…');
 }
 
@@ -159,11 +167,12 @@ function taskView(form) {
     event.preventDefault();
     if (isReady) submit(form);
   };
-  return h('form.task', { onsubmit, mount: () => () => { form.isClosed = true; } },
+  return h('form.task', { onsubmit, mount: () => trackClosing(form) },
     h('div.dialog-body', { tabindex: -1 }, running && form.task ? followerView(form.task) : [
       h('fieldset.fields', { disabled: Boolean(running) }, page.body),
       page.check && consequencesView(page.check, form.checked.value),
       failure && !form.inputs.has(failure.field) && failureView(form, failure, steps),
+      page.report,
     ]),
     h('footer',
       h('div.dry-run', { role: 'status' }, statusView(form, page)),

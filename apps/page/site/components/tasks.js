@@ -4,7 +4,7 @@ import { tasks as allTasks, withNodeNames } from '../data/cluster.js';
 import { now } from '../data/connection.js';
 import { isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
-import { capitalize, duration, plural } from '../lib/format.js';
+import { capitalize, duration } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { changeButton } from './buttons.js';
 import { openDialog } from './dialog.js';
@@ -12,7 +12,7 @@ import { errorNotice } from './error_notice.js';
 import { progressView, stepsView } from './follower.js';
 import { openForm } from './form.js';
 import { messageView } from './message.js';
-import { badge, card, stateBadge } from './widgets.js';
+import { badge, card, firstOf, stateBadge } from './widgets.js';
 
 const SHOWN_MAX = 20;
 
@@ -24,7 +24,10 @@ const cancel = task => openForm('task cancel', {
 });
 
 /** Renders nothing if there are no tasks. */
-export const taskCard = tasks => tasks?.length > 0 && card('Running tasks', null, taskList(tasks));
+export function taskCard(tasks) {
+  const { shown, more } = firstOf('tasks', tasks ?? [], SHOWN_MAX);
+  return shown.length > 0 && card('Running tasks', null, h('ul.tasks', shown.map(taskRow)), more);
+}
 
 function taskDetails(id) {
   const { value: task, failure } = cachedQuery('task show', { id }, { everyMs: 1000 });
@@ -41,15 +44,12 @@ export const stepsButton = ({ id, what, total_steps: total }) => total > 0 &&
 /** Renders the progress of the first running task that matches. */
 export const progressOf = matches => allTasks()?.filter(matches).slice(0, 1).map(progressView);
 
-const taskList = tasks => h('ul.tasks',
-  tasks.slice(0, SHOWN_MAX).map(task => h('li', { key: task.key },
-    h('div',
-      badge('busy', 'spinner', h('b', capitalize(withNodeNames(task.what)))),
-      h('small', [task.by && `by ${task.by}`, task.since_ms && `for ${duration(now() - task.since_ms)}`]
-        .filter(Boolean).join(', ')),
-      task.waits.map(wait => h('p.muted', messageView(wait.text)))),
-    progressView(task),
-    stepsButton(task),
-    task.id && !task.cancelled && isOperator(task.tenant || '*') &&
-      changeButton('Cancel', () => cancel(task), 'small'))),
-  tasks.length > SHOWN_MAX && h('li.muted', `and ${plural(tasks.length - SHOWN_MAX, 'more task')}`));
+const taskRow = task => h('li', { key: task.key },
+  h('div',
+    badge('busy', 'spinner', h('b', capitalize(withNodeNames(task.what)))),
+    h('small', [task.by && `by ${task.by}`, task.since_ms && `for ${duration(now() - task.since_ms)}`]
+      .filter(Boolean).join(', ')),
+    task.waits.map(wait => h('p.muted', messageView(wait.text)))),
+  progressView(task),
+  stepsButton(task),
+  task.id && !task.cancelled && isOperator(task.tenant || '*') && changeButton('Cancel', () => cancel(task), 'small'));

@@ -4,6 +4,7 @@ import { h, redraw } from '../lib/view.js';
 import { icon } from './icons.js';
 
 const SHOWN_MAX = 3;
+const PERSISTENT_MAX = 20;
 /** Exported so that tests can extend the duration on slow machines. */
 export const toastSettings = { durationMs: 8000 };
 
@@ -21,8 +22,11 @@ function removeUnlessInUse(entry) {
 
 /** @param {(close: () => void) => any} content */
 export function toast(content, { persistent = false } = {}) {
-  const entry = { content };
-  shown = [...shown, entry].slice(-SHOWN_MAX);
+  const entry = { content, persistent };
+  const all = [...shown, entry];
+  const kept = [all.filter(one => !one.persistent).slice(-SHOWN_MAX),
+    all.filter(one => one.persistent).slice(-PERSISTENT_MAX)].flat();
+  shown = all.filter(one => kept.includes(one));
   if (!persistent) setTimeout(removeUnlessInUse, toastSettings.durationMs, entry);
   redraw();
 }

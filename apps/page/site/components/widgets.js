@@ -1,4 +1,5 @@
 // Small components that all screens use: state badges, meters, labels and cards.
+import { number } from '../lib/format.js';
 import { link } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { icon } from './icons.js';
@@ -51,6 +52,20 @@ export const card = (title, headerItems, ...content) =>
 export const withNote = (value, note) => [h('p', value), note && h('small', note)];
 
 export const emptyNote = (...text) => h('p.empty', ...text);
+
+/** How many items of each list the user has asked for on this screen. */
+const revealed = new Map();
+addEventListener('hashchange', () => revealed.clear());
+
+/** Returns the first `count` items of a list, and a button that doubles that number until all are shown. */
+export function firstOf(key, items, count) {
+  const shown = items.slice(0, revealed.get(key) ?? count);
+  const onclick = () => revealed.set(key, 2 * shown.length);
+  const more = shown.length < items.length && h('p.more', { key: `more-${key}` },
+    h('button.plain.small', { type: 'button', onclick }, 'Show more'),
+    h('small', `${number(shown.length)} of ${number(items.length)}`));
+  return { shown, more };
+}
 
 /** Renders [name, value] rows, and omits those without a value. */
 export const propertyList = rows => h('dl.properties', rows.filter(([, value]) => value && value.length !== 0)

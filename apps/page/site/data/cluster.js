@@ -17,12 +17,12 @@ export const pools = () => cachedQuery('pool list').value?.pools ?? null;
 
 /** Listing tasks scans all VMs, so it is polled often only while there is progress to show. */
 export function tasks() {
-  const pollEvery = everyMs => cachedQuery('task list', { limit: 200 }, { everyMs }).value?.tasks ?? null;
+  const pollEvery = everyMs => cachedQuery('task list', {}, { everyMs }).value?.tasks ?? null;
   const known = pollEvery(10000);
   return known?.length ? pollEvery(3000) : known;
 }
 
-export const finishedTasksQuery = () => cachedQuery('task list', { limit: 200 }, { everyMs: 10000 });
+export const finishedTasksQuery = () => cachedQuery('task list', {}, { everyMs: 10000 });
 
 const nodeTop = () => cachedQuery('node top', {}, { everyMs: 5000, isCostly: true, isLocal: true });
 

@@ -32,14 +32,16 @@ function commandOf(words, method, operation) {
   const members = method === 'post' ? membersOfBody(operation)
     : operation.parameters.map(one => ({ ...one.schema, ...one }));
   const fields = members.filter(one => !one['x-api-only']).map(one => fieldOf(one));
-  const { 'x-consequence': consequence, 'x-task': task } = operation;
+  const { 'x-consequence': consequence, 'x-task': task, 'x-role': needs } = operation;
   const hasDryRun = members.some(one => one['x-api-only'] && one.name === 'dry_run');
   if (fileAt === undefined) {
-    return { name: words, words, summary, reads: method === 'get', fields, consequence, task, hasDryRun };
+    const isLogEntry = operation.parameters.some(one => one.$ref?.endsWith('/IfMatch'));
+    const reads = method === 'get';
+    return { name: words, words, summary, reads, fields, consequence, task, hasDryRun, isLogEntry, needs };
   }
   const file = method === 'put' ? 'upload' : 'download';
   if (file === 'upload') fields.unshift({ ...fieldOf({ name: 'file', required: true }), isUpload: true });
-  return { name: `${words} (${file})`, words, summary, reads: false, fields, file, fileAt };
+  return { name: `${words} (${file})`, words, summary, reads: false, fields, file, fileAt, needs };
 }
 
 function membersOfBody({ requestBody }) {
@@ -113,8 +115,7 @@ export function commandLine(name, values) {
 /** The inverse of commandLine(). Returns null if `line` has an unknown command or flag. */
 export function parseCommand(line) {
   const words = split(line.replace(/^(sudo )?blixard /, ''));
-  const name = words.splice(0, 2).join(' ');
-  const command = commands.get(name);
+  const command = commands.get(words.splice(0, commands.has(words[0]) ? 1 : 2).join(' '));
   if (!command) return null;
   const args = command.fields.filter(field => !field.flag);
   const values = {};

@@ -40,6 +40,7 @@ export const now = () => Date.now() + skewMs;
  */
 export function outage() {
   const since = leaderSeenAt && leaderSeenAt + skewMs;
+  if (connection.who?.roles.length === 0) return null;  // such a user gets no stream
   if (Date.now() > aliveUntil) return { silent: true, title: 'This node is not responding', since };
   if (leaderLostAt && receivedAt - leaderLostAt >= LEADERLESS_MS) {
     return { silent: false, title: 'This node has no majority', since };
@@ -76,18 +77,29 @@ function disconnect() {
   stream = null;
 }
 
+/** With other roles, the user sees other objects, so that even costly queries are repeated. */
+export async function readWho() {
+  const who = await readLocally('whoami');
+  const hasChanged = connection.who && JSON.stringify(who.roles) !== JSON.stringify(connection.who.roles);
+  connection.who = who;
+  if (!hasChanged) return;
+  aliveUntil = Date.now() + SILENCE_MS;
+  connectStartedAt = 0;  // a user who had no role has no stream yet
+  onCommandSent();
+}
+
 async function connect() {
   disconnect();
   const startedAt = connectStartedAt = Date.now();
   try {
-    connection.who = await readLocally('whoami');
+    await readWho();
     await loadCommands();
   } catch (failure) {
     connection.failure = failure;
     if (failure.code === 'unauthenticated') signedOut();
   }
   redraw();
-  if (!connection.who || !commands.size || startedAt !== connectStartedAt || document.hidden) return;
+  if (!connection.who?.roles.length || !commands.size || startedAt !== connectStartedAt || document.hidden) return;
   stream = new EventSource(streamUrl('event follow', { coalesce: true }));
   stream.addEventListener('pulse', event => onPulse(JSON.parse(event.data)));
   stream.addEventListener('change', () => {

@@ -1,6 +1,6 @@
 // Decides which actions to offer to the signed-in user. The node enforces the permissions, and may still reject an
 // action that is offered.
-import { connection } from './connection.js';
+import { connection, hasTls } from './connection.js';
 
 const ROLES = ['viewer', 'auditor', 'operator', 'admin'];
 
@@ -20,7 +20,15 @@ export function homeTenant(role = 'operator') {
   return hasRole(role, 'default') || !own ? {} : { tenant: own.tenant };
 }
 
-/** Returns true if the command should be offered. All users may create and revoke their own tokens. */
-export const mayRun = ({ reads, words }) => reads || words.startsWith('token ') || isOperator();
+/** The same for any command. A list needs none, because it has all of the user's tenants. */
+export const defaultTenantFor = ({ words, needs }) =>
+  needs.all_tenants || / (list|search|top)$/.test(words) ? {} : homeTenant(needs.role);
+
+/** Without TLS, the cluster cannot tell users apart, and has no certificates. */
+const needsTls = ({ reads, words }) => !reads && /^(access|token|sso) |^node invite|^cluster rekey/.test(words);
+
+/** Returns true if the command should be offered for an object of `tenant`, or of any tenant if none is given. */
+export const mayRun = (command, tenant = '') =>
+  hasRole(command.needs.role, command.needs.all_tenants ? '*' : tenant) && (hasTls() || !needsTls(command));
 
 export const roleText = ({ role, tenant }) => `${role} ${tenant === '*' ? 'of all tenants' : `of ${tenant}`}`;

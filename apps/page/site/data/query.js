@@ -6,14 +6,15 @@
 // The request is repeated when the cluster has changed or the response has become too old, but only while a screen
 // still queries it. The pause after each response grows with the response time, so a busy node gets fewer requests.
 import { redraw } from '../lib/view.js';
-import { read } from './api.js';
+import { read, readAll } from './api.js';
 import { commands } from './commands.js';
-import { connection, outage, signedOut } from './connection.js';
+import { connection, outage, readWho, signedOut } from './connection.js';
 
 const CACHE_MAX_ENTRIES = 40;
 const PAUSE_MIN_MS = 250;
 const PAUSE_MAX_MS = 5000;
 const RETRY_MS = 2000;
+const ROLES_POLL_MS = 3000;
 /** These errors clear the cached response. After other errors, the response is kept and the request is retried. */
 const PERMANENT_ERRORS = ['not_found', 'permission_denied', 'invalid_argument', 'invalid_state', 'unsupported'];
 
@@ -23,11 +24,13 @@ const cache = new Map();
 /**
  * Returns the cache entry, and refreshes it if necessary. `everyMs` polls for data that changes without an event.
  * An `isCostly` query is repeated after the user's own commands, but not after other changes. An `isLocal` query
- * is also repeated while the node has no majority.
+ * is also repeated while the node has no majority. A new `version` ignores earlier responses. A list is read whole,
+ * unless `values` limit it.
  */
 export function cachedQuery(command, values = {}, options = {}) {
-  const { everyMs = 30000, isCostly = false, isLocal = false, get = read } = options;
-  const key = JSON.stringify([command, values]);
+  const isWindow = 'limit' in values || 'n' in values;
+  const { everyMs = 30000, isCostly = false, isLocal = false, get = isWindow ? read : readAll } = options;
+  const key = JSON.stringify([command, values, options.version]);
   const entry = cache.get(key) ?? { value: null, failure: null, busy: false, changes: -1, commands: -1, at: 0 };
   cache.delete(key);
   cache.set(key, entry);
@@ -41,6 +44,11 @@ export function cachedQuery(command, values = {}, options = {}) {
     refresh(entry, () => get(command, stale ? { ...values, stale } : values));
   }
   return entry;
+}
+
+/** Keeps `connection.who` current. It is polled, because a user may not see the event that changes their role. */
+export function followRoles() {
+  cachedQuery('whoami', {}, { everyMs: ROLES_POLL_MS, isCostly: true, get: readWho });
 }
 
 export const hasTransientError = ({ failure }) => failure !== null && !PERMANENT_ERRORS.includes(failure.code);

@@ -1,4 +1,5 @@
 // Translates JSON keys and values that keep an older term (see the manual's glossary) for display.
+import { capitalize } from '../lib/format.js';
 
 const TERMS = new Map([
   ['copies', 'replicas'],
@@ -17,3 +18,13 @@ const TERMS = new Map([
 
 /** Returns the term to show for a JSON key or state. Do not apply it to names that users have chosen. */
 export const displayTerm = term => TERMS.get(term) ?? term;
+
+const SPELLING = {
+  vcpus: 'vCPUs', cpu: 'CPU', vm: 'VM', vms: 'VMs', ip: 'IP', ssh: 'SSH', id: 'ID', url: 'URL', dns: 'DNS', nat: 'NAT',
+  mac: 'MAC', tpm: 'TPM', os: 'OS', ttl: 'TTL', uuid: 'UUID', iops: 'IOPS', cdrom: 'CD drive', dhcp: 'DHCP',
+  vlan: 'VLAN', smtp: 'SMTP', ca: 'CA', dir: 'Directory', env: 'Environment',
+};
+
+/** Returns the label of a command's parameter: "SSH key" for ssh_key. */
+export const parameterLabel = name =>
+  name.split('_').map((word, i) => SPELLING[word] ?? (i ? word : capitalize(word))).join(' ');

@@ -44,3 +44,24 @@ export function updateQuery(changes) {
   history.replaceState(null, '', link(path, { ...query, ...changes }));
   redraw();
 }
+
+const TRAIL_MAX = 20;
+
+/** Shows a new screen from its top, and the one that the user comes back to as they left it. */
+export function keepScrollPositions() {
+  const trail = [];
+  let shown = { path: String(currentRoute().path), top: 0 };
+  history.scrollRestoration = 'manual';
+  addEventListener('scroll', () => {
+    if (shown.path === String(currentRoute().path)) shown.top = scrollY;
+  });
+  addEventListener('hashchange', ({ oldURL, newURL }) => {
+    const isBack = trail.at(-1)?.url === newURL;
+    const top = isBack ? trail.pop().top : 0;
+    if (!isBack) trail.push({ url: oldURL, top: shown.top });
+    trail.splice(0, trail.length - TRAIL_MAX);
+    shown = { path: String(currentRoute().path), top };
+    redraw();
+    queueMicrotask(() => scrollTo(0, top));
+  });
+}

@@ -26,7 +26,7 @@ export function accessScreen() {
     title: 'Access',
     content: [
       statusHeading(issues, 'No access issues', name ? `You are ${name}: ${roles.map(roleText).join(', ')}` : '',
-        hasTls() && actionButton(taskAction('Add a person', 'access grant', ['admin'], openAddPerson), '')),
+        actionButton(taskAction('Add a person', 'access grant', ['admin'], openAddPerson), '')),
       issueCard(issues), users(), tokens(), quotas(), singleSignOn(),
     ],
   };

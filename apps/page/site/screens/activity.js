@@ -1,7 +1,7 @@
 // The Activity screen: running and finished tasks, deleted VMs that can be restored, and the event log. The node
 // filters events by user and time; the browser filters them by text, and tasks by all three.
-import { undelete } from '../actions/vms.js';
-import { action, actionButton, changeButton } from '../components/buttons.js';
+import { newestDeletedFirst, undelete } from '../actions/vms.js';
+import { action, taskAction } from '../components/buttons.js';
 import { errorNotice } from '../components/error_notice.js';
 import { eventList, linesOfEvents } from '../components/events.js';
 import { tabs } from '../components/heading.js';
@@ -9,18 +9,20 @@ import { messageView } from '../components/message.js';
 import { listCard } from '../components/table.js';
 import { stepsButton, taskCard } from '../components/tasks.js';
 import { timeView } from '../components/time.js';
-import { card, emptyNote, stateBadge, withNote } from '../components/widgets.js';
+import { card, emptyNote, firstOf, stateBadge, withNote } from '../components/widgets.js';
+import { readAll } from '../data/api.js';
 import { finishedTasksQuery, fullName, tasks, vmParams, withNodeNames } from '../data/cluster.js';
 import { now } from '../data/connection.js';
-import { isOperator } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
-import { clock, duration, plural } from '../lib/format.js';
+import { clock, duration, number, plural } from '../lib/format.js';
 import { currentRoute, updateQuery, vmLink } from '../lib/route.js';
 import { h, redraw } from '../lib/view.js';
 
 const EVENTS_MAX = 3000;
+const EVENTS_PAGE_SIZE = 10000;
+const ALL_EVENTS_MS = 300000;  // all stored events can be tens of megabytes
 const LINES_MAX = 200;
-const DELETED_MAX = 10;
+const DELETED_PAGE_SIZE = 5;
 const FILTERS = { '': ['All', {}], refused: ['Rejected', { failed: true }], nodes: ['Nodes', { kind: 'node' }] };
 const UNITS_MS = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
 const PERIODS = { '': 'Any time', '15m': 'Last 15m', '1h': 'Last 1h', '24h': 'Last 24h', '7d': 'Last 7d' };
@@ -30,29 +32,35 @@ const filtered = new WeakMap();
 
 export function activity() {
   const runningTasks = tasks() ?? [];
-  const deleted = cachedQuery('trash list', { limit: DELETED_MAX + 1 }).value?.vms ?? [];
+  const deleted = cachedQuery('trash list');
   return {
     title: 'Activity',
     content: [
       h('header.title',
         h('h1', runningTasks.length ? plural(runningTasks.length, 'running task') : 'No running tasks')),
       taskCard(runningTasks),
-      deleted.length > 0 && trash(deleted),
+      deleted.value?.vms.length > 0 && trash(deleted),
       filterBar(),
       tabs({ Events: events, 'Finished tasks': finishedTasks }, ['text', 'by', 'since']),
     ],
   };
 }
 
-const trash = deleted => card('Deleted VMs that can be restored',
-  deleted.length > DELETED_MAX && h('small', `the latest ${DELETED_MAX}`),
-  h('ul.items', deleted.slice(0, DELETED_MAX).map(vm => h('li', { key: vm.id },
-    h('div', h('a', { href: vmLink(vm) }, fullName(vm)), ' ',
-      h('small', 'deleted ', timeView(vm.deleted_ms), ', expires ', timeView(vm.kept_until_ms))),
-    isOperator(vm.tenant) && changeButton('Undelete', () => undelete(vm), 'small'),
-    actionButton(action('Delete permanently', 'trash delete', ['operator', vm.tenant], {
-      of: fullName(vm), targets: [{ ...vmParams(vm), id: vm.id }], without: ['tenant'],
-    }), 'small plain')))));
+const trash = entry => listCard({
+  title: 'Deleted VMs',
+  columns: {
+    VM: vm => h('a', { href: vmLink(vm) }, fullName(vm)),
+    Deleted: vm => [timeView(vm.deleted_ms), vm.by && h('span.muted', ` by ${withNodeNames(vm.by)}`)],
+    Expires: vm => vm.kept_until_ms ? timeView(vm.kept_until_ms) : 'never',
+  },
+  nameOf: fullName,
+  actions: vm => [
+    taskAction('Undelete', 'vm undelete', ['operator', vm.tenant], () => undelete(vm)),
+    action('Delete permanently', 'trash delete', ['operator', vm.tenant],
+      { of: fullName(vm), targets: [{ ...vmParams(vm), id: vm.id }], without: ['tenant'] }),
+  ],
+  pageSize: DELETED_PAGE_SIZE,
+}, entry, newestDeletedFirst);
 
 function filterBar() {
   const { query } = currentRoute();
@@ -72,8 +80,10 @@ function filterBar() {
 
 /** Queries events. `matches` is the part of the result that contains the words of the text filter. */
 function filteredEvents(values) {
-  const { text = '', by, since } = currentRoute().query;
-  const { value, failure } = cachedQuery('event list', { n: EVENTS_MAX, by, since, ...values });
+  const { text = '', by, since, all } = currentRoute().query;
+  const { value, failure } = !all ? cachedQuery('event list', { n: EVENTS_MAX, by, since, ...values })
+    : cachedQuery('event list', { from: 0, n: EVENTS_PAGE_SIZE, by, since, ...values },
+      { get: readAll, isCostly: true, everyMs: ALL_EVENTS_MS });
   if (value && filtered.get(value)?.text !== text) {
     const words = text.toLowerCase().split(/\s+/).filter(Boolean);
     const textOf = event => withNodeNames(`${clock(event.time_ms)} ${event.kind} ${event.who} ${event.text}`);
@@ -85,8 +95,8 @@ function filteredEvents(values) {
   return { value, failure, matches: value && filtered.get(value) };
 }
 
-const truncationNote = () =>
-  emptyNote('Only recent events are shown. Use ', h('code', 'blixard event list'), ' to see all stored events.');
+const olderEventsNote = () => emptyNote(`Only the newest ${number(EVENTS_MAX)} events were searched. `,
+  h('button.inline', { onclick: () => updateQuery({ all: 'yes' }) }, 'Load all events'));
 
 function finishedTasks() {
   const { text = '', by, since = '' } = currentRoute().query;
@@ -116,10 +126,11 @@ function finishedTasks() {
 function events() {
   const only = Object.hasOwn(FILTERS, currentRoute().query.only) ? currentRoute().query.only : '';
   const { value, failure, matches } = filteredEvents(FILTERS[only][1]);
-  const lines = value ? linesOfEvents(matches, EVENTS_MAX) : [];
+  const isWhole = Boolean(currentRoute().query.all) || value?.events.length < EVENTS_MAX;
+  const lines = value ? linesOfEvents(matches, isWhole ? Infinity : EVENTS_MAX) : [];
+  const { shown, more } = firstOf('events', lines, LINES_MAX);
   const choices = Object.entries(FILTERS).map(([key, [title]]) =>
     h('button.plain.small', { 'aria-pressed': key === only, onclick: () => updateQuery({ only: key }) }, title));
   return card('Events', choices,
-    value ? eventList(lines.slice(0, LINES_MAX)) : failure && errorNotice(failure),
-    (lines.length > LINES_MAX || value?.events.length >= EVENTS_MAX) && truncationNote());
+    value ? [eventList(shown), more || !isWhole && olderEventsNote()] : failure && errorNotice(failure));
 }

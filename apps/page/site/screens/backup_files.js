@@ -4,7 +4,7 @@ import { commandBox } from '../components/command_box.js';
 import { errorNotice } from '../components/error_notice.js';
 import { objectHeading } from '../components/heading.js';
 import { icon } from '../components/icons.js';
-import { notifyFailed, notifyWarnings } from '../components/run.js';
+import { notifyFailed, notifyRemarks } from '../components/run.js';
 import { tableView } from '../components/table.js';
 import { progressOf } from '../components/tasks.js';
 import { timeText, timeView } from '../components/time.js';
@@ -28,8 +28,8 @@ const downloading = new Set();
 function listing(values) {
   const key = JSON.stringify(values);
   if (shown?.key !== key) {
-    const entry = shown = { key, value: null, failure: null, warnings: [] };
-    change('backup files', { ...values, limit: PAGE_SIZE }, { onWarnings: all => { entry.warnings = all; } })
+    const entry = shown = { key, value: null, failure: null };
+    change('backup files', { ...values, limit: PAGE_SIZE })
       .then(value => { entry.value = value; }, failure => { entry.failure = failure; }).then(redraw);
   }
   return shown;
@@ -39,7 +39,8 @@ export function backupFiles(tenant, name) {
   const vm = { tenant, name };
   const { path, after, taken: wanted } = currentRoute().query;
   const values = { ...vmParams(vm, 'vm'), path, taken: wanted, after };
-  const { value, failure, warnings } = listing(values);
+  const { value, failure } = listing(values);
+  const warnings = value?.remarks?.warnings ?? [];
   const taken = value?.taken ?? wanted;
   const linkTo = changes => filesLink(vm, { taken, path, ...changes });
   const forget = () => { shown = null; };
@@ -79,7 +80,7 @@ function breadcrumbs(path, linkTo) {
 async function downloadDirectory(name, values) {
   await download('backup get', { ...values, ignore_unreadable: true }, `${name}.tar`);
   await new Promise(resolve => setTimeout(resolve, CHECK_DELAY_MS));
-  await change('backup files', { ...values, check: true }, { onWarnings: notifyWarnings });
+  notifyRemarks(await change('backup files', { ...values, check: true }));
 }
 
 function downloadButton(file, values) {

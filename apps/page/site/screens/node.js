@@ -63,9 +63,10 @@ const vms = node => vmCard({
   empty: 'No VMs are on this node.',
 }, { terms: `node:${node.id}`, fields: 'name,tenant,node,phase,health,vcpus,memory_bytes' });
 
-function history({ id }) {
+function history({ id, name }) {
   const result = cachedQuery('event list', { node: id, kind: 'node', n: HISTORY_MAX }).value;
-  return result && card('History', null, eventList(linesOfEvents(result, HISTORY_MAX), { showSubject: false }));
+  return result && card('History', h('a', { href: link(['activity'], { only: 'nodes', text: name }) }, 'All events'),
+    eventList(linesOfEvents(result, HISTORY_MAX), { showSubject: false }));
 }
 
 const maintenance = node => card('Maintenance', null, propertyList([

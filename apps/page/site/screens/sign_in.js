@@ -1,7 +1,8 @@
-// The sign-in screen. The web UI does not store the token: the node exchanges it for a session (data/session.js).
+// The sign-in screen, and the screen of a user without a role. The web UI does not store the token: the node exchanges
+// it for a session (data/session.js).
 import { commandBox } from '../components/command_box.js';
 import { messageView } from '../components/message.js';
-import { signIn } from '../data/connection.js';
+import { connection, signIn, signOut } from '../data/connection.js';
 import { beginSso, probeSso, sso } from '../data/sso.js';
 import { capitalize } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
@@ -33,3 +34,10 @@ export const signInScreen = () => h('main.sign-in', { key: 'sign-in' }, h('form.
   h('small', 'No token? An admin can give you a role and a token on any node:'),
   commandBox("sudo blixard access grant NAME admin --tenant '*'"),
   commandBox('sudo blixard token create NAME')));
+
+export const noRoleScreen = () => h('main.sign-in', { key: 'no-role' }, h('div.card',
+  h('img', { src: 'icon.svg', alt: '', width: 40, height: 40 }),
+  h('h1', 'You have no role'),
+  h('p', `You are signed in as ${connection.who.name}, but may not see or change anything. Ask an admin for a role. ` +
+    'This page continues as soon as you have one.'),
+  h('button', { onclick: () => signOut().catch(() => {}) }, `Sign out ${connection.who.name}`)));

@@ -2,7 +2,7 @@
 // statistics and history.
 import { vmMenuItems } from '../actions/vm.js';
 import { edit } from '../actions/vm_form.js';
-import { APPLIES, runVmAction, undelete } from '../actions/vms.js';
+import { APPLIES, newestDeletedFirst, runVmAction, undelete } from '../actions/vms.js';
 import { changeButton, changeMenu } from '../components/buttons.js';
 import { consoleCard } from '../components/console.js';
 import { displayCard } from '../components/display.js';
@@ -17,7 +17,7 @@ import { fullName, nodeName, tasks, vmParams, vmReason, vmSince, vmState } from 
 import { now } from '../data/connection.js';
 import { cachedQuery } from '../data/query.js';
 import { capitalize, duration } from '../lib/format.js';
-import { listLink, nodeLink } from '../lib/route.js';
+import { link, listLink, nodeLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { vmDetails } from './vm_details.js';
 
@@ -86,7 +86,7 @@ function diagnosis(vm) {
     h('h2', title),
     h('p', sentenceView(vmReason(vm) || 'the cluster is selecting a node')),
     rejections(vm.rejected),
-    vm.fix && h('p.help', h('span', h('b', 'Suggested fix: '), messageView(vm.fix)),
+    vm.fix && h('p.help', h('span', h('b', 'Suggested fix: '), messageView(vm.fix, 'vm create')),
       changeButton('Edit the VM', () => edit(vm), 'small')));
 }
 
@@ -108,12 +108,14 @@ function history(vm) {
   const lines = result && [...own.toReversed(), ...linesOfEvents(result, HISTORY_MAX)]
     .sort((a, b) => b.events[0].index - a.events[0].index);
   return result && lines.length > 0 &&
-    card('History', null, eventList(lines.slice(0, HISTORY_MAX), { showSubject: false }));
+    card('History', h('a', { href: link(['activity'], { text: `${fullName(vm)}:` }) }, 'All events'),
+      eventList(lines.slice(0, HISTORY_MAX), { showSubject: false }));
 }
 
 function notFound(wanted, failure) {
   if (failure.code !== 'not_found') return errorNotice(failure);
-  const deleted = cachedQuery('trash list').value?.vms.find(vm => fullName(vm) === fullName(wanted));
+  const deleted = newestDeletedFirst(cachedQuery('trash list').value ?? { vms: [] })
+    .find(vm => fullName(vm) === fullName(wanted));
   const text = deleted ? 'This VM was deleted. You can still restore it.' : 'This VM does not exist.';
   const undeleteButton = deleted && changeButton('Undelete', () => undelete(deleted), 'small');
   return [h('div.notice.idle', h('p.help', text, undeleteButton)), history(wanted)];

@@ -34,9 +34,20 @@ function backupCell({ state = '', good_ms = 0 } = {}) {
 
 const share = (used, total) => [used, h('span.muted', ` of ${total}`)];
 
-/** `rank` is undefined for a VM without a value. `isDescending` columns show the highest value first. */
+/** Two lines hold this much on a phone. Names often differ only at their end, so the middle is left out. */
+const NAME_MAX = 36;
+const shortened = name =>
+  name.length > NAME_MAX ? `${name.slice(0, NAME_MAX / 2 - 1)}…${name.slice(-NAME_MAX / 2)}` : name;
+
+/**
+ * `rank` is undefined for a VM without a value, which is then sorted by what it shows `otherwise`. `isDescending`
+ * columns show the highest value first.
+ */
 export const COLUMNS = {
-  name: { title: 'Name', cell: vm => h('a', { href: vmLink(vm), tabindex: -1, title: fullName(vm) }, fullName(vm)) },
+  name: {
+    title: 'Name',
+    cell: vm => h('a', { href: vmLink(vm), tabindex: -1, title: fullName(vm) }, shortened(fullName(vm))),
+  },
   state: {
     title: 'State',
     cell: vm =>
@@ -53,6 +64,7 @@ export const COLUMNS = {
     cell: (vm, data) => cpuOf(vm, data) === undefined ? h('span.muted', plural(vm.vcpus, 'vCPU'))
       : share(cpuOf(vm, data).toFixed(2), vm.vcpus),
     rank: cpuOf,
+    otherwise: vm => vm.vcpus,
     isDescending: true,
   },
   memory: {
@@ -60,6 +72,7 @@ export const COLUMNS = {
     cell: (vm, data) => memoryOf(vm, data) === undefined ? h('span.muted', size(vm.memory_bytes))
       : share(roughSize(memoryOf(vm, data)), size(vm.memory_bytes)),
     rank: memoryOf,
+    otherwise: vm => vm.memory_bytes,
     isDescending: true,
   },
   backup: {
@@ -78,8 +91,10 @@ export function sortedBy(column, isReversed, vms, data) {
   const inputs = [column, isReversed, vms, data.usage, data.coverage];
   if (inputs.every((input, i) => input === sorted.inputs[i])) return sorted.vms;
   const sign = isReversed === Boolean(column.isDescending) ? 1 : -1;
-  const compare = ({ rank: a }, { rank: b }) => a === undefined || b === undefined
-    ? Number(a === undefined) - Number(b === undefined) : sign * (typeof a === 'string' ? naturalCompare(a, b) : a - b);
-  sorted = { inputs, vms: vms.map(vm => ({ vm, rank: column.rank(vm, data) })).sort(compare).map(({ vm }) => vm) };
+  const order = (a, b) => sign * (typeof a === 'string' ? naturalCompare(a, b) : a - b);
+  const compare = (a, b) => Number(a.rank === undefined) - Number(b.rank === undefined) ||
+    order(a.rank ?? 0, b.rank ?? 0) || order(a.otherwise, b.otherwise);
+  const ranked = vms.map(vm => ({ vm, rank: column.rank(vm, data), otherwise: column.otherwise?.(vm) ?? 0 }));
+  sorted = { inputs, vms: ranked.sort(compare).map(({ vm }) => vm) };
   return sorted.vms;
 }

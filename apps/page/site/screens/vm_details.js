@@ -49,7 +49,7 @@ function migration({ move, last_move: last }) {
       move.left_bytes && h('small', `${size(move.left_bytes)} left`),
       move.reason && h('small', messageView(move.reason)),
     ])],
-    ['Last live migration', last && paragraphs([
+    [last?.outcome === 'failed' ? 'Last migration' : 'Last live migration', !move && last && paragraphs([
       `${nodeName(last.from)} → ${nodeName(last.to)}`,
       timeView(last.time_ms),
       h('small', OUTCOMES[last.outcome] ?? `downtime: ${last.still_ms} ms`),

@@ -28,6 +28,7 @@ const ROW_FIELDS =
 
 const selected = new Set();  // the ids of the selected VMs
 let isSelectingAll = false;  // all matches are selected as soon as they have been fetched
+let selectionNumber = 0;     // each selection fetches its own matches, because earlier ones may be out of date
 let cursor = 0;
 let pendingKeys = [];        // keys that wait for the rows to which they apply
 let search = '';
@@ -77,9 +78,10 @@ function resetSelection() {
 /** Returns the selected VMs as they are now, or null while they are loading. */
 function selectedVms() {
   const isSelected = vm => selected.has(vm.id);
+  if (!selected.size && !isSelectingAll) selectionNumber++;
   const inWindow = shown.vms.filter(isSelected);
   if (inWindow.length === selected.size && !isSelectingAll) return inWindow;
-  const all = allMatches(search, ACTION_FIELDS);
+  const all = allMatches(search, ACTION_FIELDS, { version: selectionNumber });
   if (all && isSelectingAll) {
     all.forEach(vm => selected.add(vm.id));
     isSelectingAll = false;
@@ -124,6 +126,7 @@ function head() {
   const isAll = targets?.length > 0 && targets.length === shown.matching;
   const onchange = () => {
     selected.clear();
+    selectionNumber++;
     isSelectingAll = !isAll;
   };
   const button = verb => {

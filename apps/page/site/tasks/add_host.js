@@ -3,6 +3,7 @@ import { commandBox } from '../components/command_box.js';
 import { radioCards, selectInput } from '../components/inputs.js';
 import { openTask } from '../components/task_form.js';
 import { badge } from '../components/widgets.js';
+import { listed } from '../data/choices.js';
 import { nodes } from '../data/cluster.js';
 import { h } from '../lib/view.js';
 
@@ -12,8 +13,10 @@ const KINDS = [
 ];
 const LIFETIMES = [{ value: '1', title: '1 hour' }, { value: '8', title: '8 hours' }, { value: '24', title: '1 day' }];
 
-function instructions(token, isWitness, before) {
-  const node = nodes().find(one => !before.some(({ id }) => id === one.id));
+/** An invitation records the node of the host that has claimed it. */
+function instructions({ id, token }, isWitness) {
+  const claimed = listed('token list', 'tokens').find(one => one.id === id);
+  const node = nodes().find(one => one.id === claimed?.node);
   return [
     h('p', "Install Blixard's package on the new host, and run this command there. It will not be shown again."),
     commandBox(`sudo blixard join ${token}${isWitness ? ' --witness' : ''}`),
@@ -28,8 +31,5 @@ export const openAddHost = () => openTask('Add a host', { kind: 'node', hours: '
   steps: [{ command: 'node invite', values: { hours: form.state.hours } }],
   summary: nodes().length === 1 &&
     badge('warn', 'warning', 'With two hosts, all VMs freeze if either fails. Add a third host or a witness too.'),
-  done: ({ invitations }) => {
-    const before = nodes();
-    return () => instructions(invitations[0].token, form.state.kind === 'witness', before);
-  },
+  done: ({ invitations }) => () => instructions(invitations[0], form.state.kind === 'witness'),
 }));

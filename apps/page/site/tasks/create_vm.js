@@ -44,7 +44,7 @@ function sizesOfImage(state, name) {
 
 function imagePicker(form, name, label, choices, param) {
   const { state } = form;
-  const upload = () => openUpload(image => openCreate({ ...state, ...sourceOf(image) }), state.tenant);
+  const upload = () => openUpload(image => Object.assign(state, sourceOf(image)), state.tenant);
   const names = [...new Set([...choices.map(image => image.name), state[name]])].filter(Boolean);
   return selectInput(form, name, label, [{ value: '', title: names.length ? 'Choose…' : 'None yet' }, ...names],
     { param, required: true, help: h('button.inline', { type: 'button', onclick: upload }, 'Upload a file') });

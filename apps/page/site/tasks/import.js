@@ -1,8 +1,8 @@
 // Imports a VM from another hypervisor. The report needs only the files' headers, so the disks are uploaded once, after
 // the user has read it and made their choices.
 import { checkbox, fileInput, fullWidth, selectInput, textInput } from '../components/inputs.js';
-import { sentenceView } from '../components/message.js';
-import { openTask } from '../components/task_form.js';
+import { inertMessageView, remarksView, sentenceView } from '../components/message.js';
+import { notPossibleYet, openTask } from '../components/task_form.js';
 import { progressOf } from '../components/tasks.js';
 import { badge } from '../components/widgets.js';
 import { upload } from '../data/api.js';
@@ -29,9 +29,7 @@ async function send(form, values, disks = []) {
   const parts = [...index.headers, ...disks].map(([offset, bytes]) => joined.slice(offset, offset + bytes));
   try {
     const file = new Blob([JSON.stringify(index), '\n', ...parts]);
-    return await upload('vm import', { ...values, file }, (warnings, notes) => {
-      form.notes = [...warnings, ...notes];
-    });
+    return await upload('vm import', { ...values, file });
   } catch (failure) {
     const { needs } = failure.result ?? {};
     if (!needs) throw failure;
@@ -43,9 +41,8 @@ async function send(form, values, disks = []) {
 /** Returns the report even if the VM cannot be imported as it is, because the next page can change that. */
 const firstReport = (form, values) => send(form, values).catch(failure => {
   if (failure.result?.rows || failure.result?.rejected) return { rows: [], problems: [], ...failure.result };
-  if (failure.hint?.includes('--vm')) form.source.hasSeveral = true;
-  throw Object.assign(failure, failure.hint?.includes('--vm') ? { field: 'vm', hint: '' }
-    : failure.code !== 'permission_denied' && !failure.message.includes('tenant') && { field: 'files' });
+  form.source.wasRefused = true;
+  throw failure;
 });
 
 function filesPage(form) {
@@ -62,7 +59,8 @@ function filesPage(form) {
         help: state.files.map(file => file.name).join(', ') ||
           'An OVA; or an .ovf, .vmx, Proxmox .conf or libvirt .xml file with its disks; or only the disks.',
       }),
-      form.source?.hasSeveral && textInput(form, 'vm', 'VM to import', { required: true, wide: true }),
+      form.source?.wasRefused &&
+        textInput(form, 'vm', 'VM', { wide: true, help: 'The one to import, if the files describe several.' }),
       textInput(form, 'tenant', 'Tenant', { placeholder: 'default', suggestions: [...new Set(tenants())] }),
     ],
     button: 'Next',
@@ -76,7 +74,8 @@ function filesPage(form) {
     }],
     next: report => {
       const nics = report.rows.filter(row => /^NIC \d+$/.test(row.what)).map(row => row.was);
-      Object.assign(form, { report, nics: nics.length ? nics : [''] });
+      // Only disks without a descriptor leave open whether the VM had a NIC.
+      Object.assign(form, { report, firstReport: report, nics: report.source === 'disk' ? [''] : nics });
       state.name = report.name;
     },
   };
@@ -98,7 +97,7 @@ function networkInputs(form, was, n) {
 
 function settingInputs(form) {
   const { state, report } = form;
-  const resultOf = what => report.rows.find(row => row.what === what)?.becomes;
+  const resultOf = what => form.firstReport.rows.find(row => row.what === what)?.becomes;
   return [
     textInput(form, 'name', 'Name', { required: true }),
     selectInput(form, 'pool', 'Storage pool',
@@ -117,23 +116,26 @@ function settingInputs(form) {
 
 const problemsView = ({ problems }) => fullWidth({ key: 'problems' }, problems.map(({ message, hint, acceptable }) =>
   h('div.notice', { class: acceptable ? 'warn' : 'bad', role: 'alert' },
-    h('h3', sentenceView(message)), hint && !hint.includes('--files') && h('p', sentenceView(hint)))));
+    h('h3', sentenceView(message, IMPORT_COMMAND)),
+    hint && !hint.includes('--files') && h('p', sentenceView(hint, IMPORT_COMMAND)))));
 
-const changeText = (was, becomes) => [...new Set([was, becomes])].filter(Boolean).join(' → ').replaceAll('`', '');
+const changeView = (was, becomes) =>
+  inertMessageView([...new Set([was, becomes])].filter(Boolean).join(' → '), IMPORT_COMMAND);
 
 const reportView = ({ rows }) => fullWidth({ key: 'report' }, FATES.map(([fate, title]) =>
   rows.some(row => row.fate === fate) && h('div.notice.report', { class: fate === 'lost' ? 'warn' : 'idle' },
     h('h3', title),
     h('dl.reasons', rows.filter(row => row.fate === fate).map(({ what, was, becomes }) =>
-      h('div', h('dt', what), h('dd', changeText(was, becomes))))))));
+      h('div', h('dt', what), h('dd', changeView(was, becomes))))))));
 
 function settingsPage(form) {
   const { state, checked } = form;
+  // Without a report for the present input, the one for the files alone is the only one that is not misleading.
   const latest = checked.value ?? checked.failure?.result;
-  if (latest?.rows) form.report = latest;
+  form.report = latest?.rows ? latest : form.firstReport;
   const { report } = form;
   const hasProblems = checked.value?.problems.length > 0;
-  const body = [hasProblems && problemsView(report), settingInputs(form), reportView(report)];
+  const body = [hasProblems && problemsView(report), settingInputs(form)];
   const values = {
     ...Object.fromEntries(SETTINGS.map(name => [name, state[name]])),
     network: form.nics.map((_, n) => state[`network${n}`].replace(BRIDGE, () => BRIDGE + (state[`bridge${n}`] ?? ''))),
@@ -142,6 +144,7 @@ function settingsPage(form) {
   const lost = report.rows.filter(row => row.fate === 'lost').length;
   return {
     body,
+    report: reportView(report),
     button: 'Import',
     back: () => { form.report = null; },
     steps: [{
@@ -158,13 +161,13 @@ function settingsPage(form) {
         .catch(failure => failure.result?.problems?.length ? failure.result : Promise.reject(failure)),
     },
     isBlocked: !checked.value || checked.isPending || hasProblems,
-    summary: hasProblems ? badge('warn', 'warning', 'This is not possible yet; the reason is shown above.')
+    summary: hasProblems ? notPossibleYet({ ...report.problems[0], command: IMPORT_COMMAND })
       : checked.value && badge('good', 'check', `${size(report.upload_bytes)} will be uploaded, and the VM stays ` +
         `stopped.${lost ? ` The report lists ${lost} of its items as lost.` : ''}`),
     // Going to the VM closes the dialog, so that waits until the user has read the notes.
     done: vm => () => [
       h('p', badge('good', 'check', h('b', `${fullName(vm)}: imported`))),
-      form.notes?.map(note => h('p', sentenceView(note))),
+      remarksView(vm),
       h('p', h('a', { href: vmLink(vm) }, 'Open the VM')),
     ],
   };

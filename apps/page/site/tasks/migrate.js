@@ -1,18 +1,17 @@
 // Migrates a VM. A dry run says for each node whether it can take the VM, and whether the guest would restart.
 import { errorNotice } from '../components/error_notice.js';
 import { checkbox, fullWidth, radioCards } from '../components/inputs.js';
-import { notifyDone } from '../components/run.js';
+import { inertMessageView } from '../components/message.js';
+import { notifyDone, notifyStarted } from '../components/run.js';
 import { openTask } from '../components/task_form.js';
 import { badge } from '../components/widgets.js';
 import { migrationPreview } from '../data/api.js';
-import { fullName, nodeName, nodes, vmParams, withNodeNames } from '../data/cluster.js';
+import { fullName, nodeName, nodes, vmParams } from '../data/cluster.js';
 import { cachedQuery } from '../data/query.js';
 import { size } from '../lib/format.js';
 
-const plain = text => withNodeNames(text).replaceAll('`', '');
-
 function noteOf({ suitable, live, restarts_guest, reason, copied_bytes }) {
-  if (!suitable) return `Not possible: ${plain(reason)}`;
+  if (!suitable) return ['Not possible: ', inertMessageView(reason, 'vm migrate')];
   const how = live ? 'Live' : restarts_guest ? 'With a restart' : 'The guest is not running';
   return `${how}; ${copied_bytes ? `copies up to ${size(copied_bytes)} of disks` : 'no disk is copied'}`;
 }
@@ -57,6 +56,8 @@ export const openMigrate = vm => openTask(`Migrate ${fullName(vm)}`, {}, form =>
     check: plan?.restarts_guest && step,
     summary: plan ? summaryOf(plan) : !preview ? !failure && badge('idle', 'spinner', 'Checking the nodes…')
       : choices.every(one => one.disabled) && badge('warn', 'warning', 'No other node can take this VM.'),
-    done: (_, line) => notifyDone(`${fullName(vm)}: migrating to ${state.to}`, line),
+    done: (moved, line) => moved.runningTask
+      ? notifyStarted(`${fullName(moved)}: migrating to ${nodeName(moved.move_to)}`, line)
+      : notifyDone(`${fullName(moved)}: migrated to ${nodeName(moved.move_to || moved.node)}`, line),
   };
 });

@@ -6,7 +6,6 @@ import { notifyDone } from '../components/run.js';
 import { openTask } from '../components/task_form.js';
 import { badge } from '../components/widgets.js';
 import { listed, tenants } from '../data/choices.js';
-import { connection } from '../data/connection.js';
 import { hasRole, homeTenant, roleText } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { nameFrom, plural, shortList } from '../lib/format.js';
@@ -21,32 +20,48 @@ const ROLES = [
 ];
 const LIFETIMES = ['7', '30', '90', '365'].map(value => ({ value, title: `A token for ${value} days` }));
 
-const welcome = (name, grant, token) => [
-  h('p', badge('good', 'check', `${name} is now ${roleText(grant)}.`)),
+const welcome = ({ name, roles }, token) => [
+  h('p', badge('good', 'check', `${name} is now ${shortList(roles.map(roleText))}.`)),
   token && [h('p', `Give them this token, to sign in at ${location.origin}. It will not be shown again.`),
     commandBox(token)],
 ];
 
 const isListed = name => listed('access list', 'names').some(user => user.name === name);
 
+function nameHelp(typed, name) {
+  if (!typed.trim() || name === typed) return '';
+  return name ? `The user name will be ${name}.` : 'A user name needs Latin letters or digits. Enter it in those.';
+}
+
+function grantSummary({ name, roles }, typedTenant) {
+  const granted = roles.find(({ tenant }) => tenant === typedTenant.toLowerCase()) ?? roles[0];
+  const isKnown = ['*', 'default', ...tenants()].includes(granted.tenant);
+  return badge('good', 'check', [
+    `${name} becomes ${roleText(granted)}.`,
+    granted.tenant !== typedTenant && 'Names of tenants are in lower case.',
+    !isKnown && `Nobody else has a role in ${granted.tenant}.`,
+  ].filter(Boolean).join(' '));
+}
+
 function addPage(form) {
-  const { state } = form;
+  const { state, checked } = form;
   const isClusterAdmin = hasRole('admin', '*');
   const name = nameFrom(state.name.split('@')[0]);
-  const grant = { name, role: state.role, tenant: state.role === 'auditor' ? '*' : state.tenant.trim() || 'default' };
+  const tenant = state.role === 'auditor' ? '*' : state.tenant.trim() || 'default';
   // Two people can have addresses that give the same name, and they must not share their roles. This includes someone
-  // who was removed, and may still have a certificate.
+  // who was removed, and may still have a certificate. The node refuses the names that a tenant's admin cannot see.
   const exists = !form.results.size && !form.running && isListed(name);
-  const step = { command: 'access grant', values: grant };
+  const isTaken = checked.failure?.code === 'already_exists';
+  const step = { command: 'access grant', values: { name, role: state.role, tenant } };
+  if (isTaken) checked.failure.hint = 'choose another name, or use "Grant a role" if you mean that user';
   return {
     body: [
-      textInput(form, 'name', 'Name or mail address', {
-        required: true, autofocus: true, wide: true, help: name !== state.name && `The user name will be ${name}.`,
-      }),
+      textInput(form, 'name', 'Name or mail address',
+        { required: true, autofocus: true, wide: true, help: nameHelp(state.name, name) }),
       radioCards(form, 'role', 'Role', ROLES.filter(({ value }) => value !== 'auditor' || isClusterAdmin)),
       state.role !== 'auditor' && textInput(form, 'tenant', 'Tenant', {
         placeholder: 'default',  // a value would hide the suggestions that do not contain it
-        suggestions: [...new Set(['default', ...tenants(), '*'])].filter(tenant => hasRole('admin', tenant)),
+        suggestions: [...new Set(['default', ...tenants(), '*'])].filter(one => hasRole('admin', one)),
         help: isClusterAdmin && '* means all tenants, and the cluster itself.',
       }),
       selectInput(form, 'days', 'Signs in with', [...LIFETIMES, { value: '', title: 'Their own certificate' }]),
@@ -54,12 +69,12 @@ function addPage(form) {
         fullWidth(h('small', "With single sign-on, grant a role to one of the provider's groups instead.")),
     ],
     button: 'Add',
-    isBlocked: exists,
+    isBlocked: exists || isTaken || Boolean(state.name.trim() && !name),
     steps: [step, state.days && { command: 'token create', values: { name, days: state.days } }],
     check: name && step,
     summary: exists ? badge('warn', 'warning', `There is already a user called ${name}. Choose another name.`)
-      : form.checked.value && badge('good', 'check', `${name} becomes ${roleText(grant)}.`),
-    done: ({ token }) => () => welcome(name, grant, token),
+      : checked.value && !checked.isPending && grantSummary(checked.value, tenant),
+    done: ({ token }, _, [user]) => () => welcome(user, token),
   };
 }
 
@@ -98,9 +113,7 @@ export const openRevocationForm = command => openForm(command, {
 export const openRevokeToken = ({ id }) => openTask(`Revoke token ${id}?`, {}, form => {
   const step = { command: 'token revoke', values: { id, keep: keptIds(form) } };
   return {
-    body: [fullWidth(h('p', 'Whoever uses it is signed out at once.'),
-      id === connection.who.token && badge('bad', 'warning', 'You are signed in with it.')),
-    dependents(form, token => token.id === id)],
+    body: [fullWidth(h('p', 'Whoever uses it is signed out at once.')), dependents(form, token => token.id === id)],
     button: 'Revoke',
     steps: [step],
     check: step,
@@ -125,8 +138,7 @@ export const openRemovePerson = ({ name, roles = [] }) => openTask(`Remove ${nam
       fullWidth(
         h('p', `${name} is signed out at once`,
           roles.length > 0 && `, and is no longer ${shortList(roles.map(roleText))}`,
-          '. Their VMs keep running.'),
-        name === connection.who.name && badge('bad', 'warning', 'This is you.')),
+          '. Their VMs keep running.')),
       dependents(form, token => token.name === name),
     ],
     button: 'Remove',

@@ -60,10 +60,8 @@ const WAYS = {
 
 /** Returns whether the VM would start, and the node's warnings, which say how it would differ from the original. */
 async function dryRun(values) {
-  let warnings = [];
-  const onWarnings = all => { warnings = all; };
-  const result = await change('backup restore', { ...values, dry_run: true }, { onWarnings });
-  return { warnings, starts: result.desired === 'running' };
+  const result = await change('backup restore', { ...values, dry_run: true });
+  return { warnings: result.remarks?.warnings ?? [], starts: result.desired === 'running' };
 }
 
 function restorePage(form, wanted, vm) {
