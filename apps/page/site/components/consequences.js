@@ -6,7 +6,6 @@ import { declaredHarm } from '../data/commands.js';
 import { connection } from '../data/connection.js';
 import { h } from '../lib/view.js';
 import { messageView, remarksView } from './message.js';
-import { badge } from './widgets.js';
 
 /** As in a terminal, only so many of the named VMs are tried. */
 const TRIED_MAX = 20;
@@ -53,7 +52,7 @@ export function consequencesView({ command, values }, tried) {
   const sentences = new Set([declared?.sentence, ...tried?.consequences?.sentences ?? []]);
   const own = ownAccessWarning(command, values, tried);
   return [
-    own && h('p.notice.bad', { role: 'alert' }, badge('bad', 'warning', h('b', own))),
+    own && h('div.notice.bad', { role: 'alert' }, h('h3', own)),
     declared && h('div.notice.consequences', {
       class: declared.kind === 'destroys' ? 'bad' : 'warn',
       role: 'note',
