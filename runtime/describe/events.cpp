@@ -111,6 +111,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kPolicyClear, 1, {"policy.clear", "deleted its copies of $", "delete its copies of $"}},
     {cmd::kPolicyForget, 0, {"policy.forget", "forgot the secrets of $", "forget a target"}},
     {cmd::kNotifyCreate, 0, {"notify.create", "created", "create it"}},
+    {cmd::kNotifySet, 0, {"notify.set", "changed", "change it"}},
     {cmd::kNotifyDelete, 0, {"notify.delete", "deleted", "delete it"}},
     {cmd::kNotifyTest, 0, {"notify.test", "sent a test message", "test it"}},
     {cmd::kProblemSilence, 0, {"problem.silence", "silenced", "silence it"}},

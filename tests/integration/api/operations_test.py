@@ -282,6 +282,7 @@ class EveryOperation(Case):
     def monitoring(self):
         ok, receiver = self.ok, self.enterContext(Receiver())
         ok("notify/create", name="ops", webhook=receiver.url)
+        ok("notify/set", name="ops", severity="critical")
         ok("notify/test", name="ops")
         ok("problem/silence", problem="node.no_kvm")
         for path in ("notify/list", "problem/list", "event/list", "metrics", "hotpaths", "cache/stats", "node/top"):

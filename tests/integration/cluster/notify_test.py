@@ -96,6 +96,22 @@ class Notify(Case):
         self.assertEqual(self.nodes.ok("cluster", "status")["failing_notifications"], [])
         self.assertEqual(self.mails(), [])
 
+    def test_a_target_is_changed_and_its_password_stays_with_its_server(self):
+        self.start(1)
+        smtp, ca = self.start_mail_server()
+        self.nodes.ok("notify", "create", "mail", *smtp, *ca, *self.secret("pass word"), *ONLY_VMS)
+        before = self.nodes.ok("notify", "set", "mail", "--to", "c@example.org", "--no-from", "--no-kind")
+        self.assertEqual((before["from"], before["kinds"], list(before["secret_settings"])),
+                         ("c@example.org", [], ["secret_file", "ca_file"]))
+        for flags, refusal in ((("--smtp", "smtp://localhost:1"), "not sent to another server"),
+                               (("--tls", "off"), "cannot be combined with --user"), (("--no-user",), "together"),
+                               (("--webhook", self.receiver.url), "keeps its type"), ((), "no setting given"),
+                               (("--kind", "vm", "--no-kind"), "cannot be combined")):
+            self.assertIn(refusal, self.nodes.ctl("notify", "set", "mail", *flags)[1]["error"]["message"])
+        self.assertEqual(self.nodes.ok("notify", "test", "mail")["settings"], before["settings"])
+        self.assertEqual({mail["X-RcptTo"] for mail in self.mails()}, {"c@example.org"})
+        self.assertEqual(self.nodes.ctl("notify", "set", "post", "--no-kind")[1]["error"]["code"], "not_found")
+
     def test_a_password_is_not_sent_to_a_mail_server_without_tls(self):
         self.start(1)
         listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))

@@ -425,6 +425,9 @@ class random_log {
       const auto* running = running_maintenance(sm.contents());
       c.mutable_maintenance_update()->set_step_index(running ? running->step_index() : 1);
       if (below(8) == 0) c.mutable_maintenance_update()->mutable_failure();
+    } else if (what == 4 && below(4) == 0) {
+      c.mutable_notify_set()->set_name(name("vm", 25));
+      c.mutable_notify_set()->add_fields(1 + static_cast<std::uint32_t>(below(33)));
     } else if (what == 4) {
       c.mutable_notify_create()->set_name(name("vm", 25));
       c.mutable_notify_create()->set_url("http://hook");

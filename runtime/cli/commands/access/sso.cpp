@@ -59,6 +59,9 @@ constexpr std::array sso_flags{
               .kind = completes::choice,
               .choices = "on|off",
               .by_default = "off"},
+    no_secret_file_flag,
+    removal_flag("--no-cli-client-id", "use --client-id for the command line too"),
+    no_ca_file_flag,
     flag_spec{.name = "--no-check", .help = "accept a new issuer without asking the provider"}};
 
 checked check_issuer(const invocation& i) {
@@ -87,7 +90,11 @@ result set_sso(const invocation& i, const request_context& c) {
     sso.set_scope((" " + *scope + " ").find(" openid ") == std::string::npos ? "openid " + *scope
                                                                              : *scope);
   if (const auto allows = i.value("--allow-tokens")) sso.set_allows_tokens(allows == "on");
+  if (i.has("--no-secret-file")) sso.add_cleared(pb::Sso::kClientSecretFieldNumber);
+  if (i.has("--no-cli-client-id")) sso.add_cleared(pb::Sso::kCliClientIdFieldNumber);
+  if (i.has("--no-ca-file")) sso.add_cleared(pb::Sso::kCaFieldNumber);
   return check_issuer(i)
+      .and_then([&] { return check_removals(i); })
       .and_then([&] {
         return seconds_flag(i, "--session", session_max_seconds).map([&](std::uint32_t s) {
           sso.set_session_seconds(s);
@@ -241,16 +248,30 @@ std::string sso_text(const command_result& r, const invocation& /*inv*/, std::si
 
 json sso_json(const command_result& r, const invocation* /*inv*/) {
   const auto& sso = r.answer->sso();
-  return {{"issuer", sso.issuer()},
-          {"client_id", sso.client_id()},
-          {"has_secret", sso.has_client_secret()},
-          {"scope", sso.scope()},
-          {"groups_claim", sso.groups_claim()},
-          {"session_seconds", sso.session_seconds()},
-          {"allow_tokens", sso.allows_tokens()},
-          {"login_code", r.text},
-          {"cli_client_id", sso.cli_client_id()},
-          {"has_cli_secret", sso.has_cli_client_secret()}};
+  json out{{"issuer", sso.issuer()},
+           {"client_id", sso.client_id()},
+           {"has_secret", sso.has_client_secret()},
+           {"scope", sso.scope()},
+           {"groups_claim", sso.groups_claim()},
+           {"session_seconds", sso.session_seconds()},
+           {"allow_tokens", sso.allows_tokens()},
+           {"login_code", r.text},
+           {"cli_client_id", sso.cli_client_id()},
+           {"has_cli_secret", sso.has_cli_client_secret()},
+           {"revision", sso.revision()}};
+  add_changeable_settings(
+      out,
+      {{"issuer", sso.issuer()},
+       {"client_id", sso.client_id()},
+       {"cli_client_id", sso.cli_client_id()},
+       {"groups_claim", sso.groups_claim()},
+       {"scope", sso.scope()},
+       {"session", format_duration_ms(std::uint64_t{sso.session_seconds()} * 1000)},
+       {"allow_tokens", sso.allows_tokens() ? "on" : "off"}},
+      {{"secret_file", sso.has_client_secret()},
+       {"cli_secret_file", sso.has_cli_client_secret()},
+       {"ca_file", sso.has_ca()}});
+  return out;
 }
 
 }  // namespace

@@ -40,12 +40,15 @@ constexpr std::array notifier_flags{
               .by_default = "the first recipient"},
     flag_spec{
         .name = "--user", .value = "USER", .help = "user name at the mail server; requires TLS"},
-    flag_spec{.name = "--tls",
-              .value = "MODE",
-              .help = "STARTTLS for smtp://; unverified accepts any certificate",
-              .kind = completes::choice,
-              .choices = "required|unverified|off",
-              .by_default = "verified, if offered"},
+    flag_spec{
+        .name = "--tls",
+        .value = "MODE",
+        .help =
+            "STARTTLS for smtp://; auto verifies it if it is offered, and unverified accepts any "
+            "certificate",
+        .kind = completes::choice,
+        .choices = "auto|required|unverified|off",
+        .by_default = "auto"},
     flag_spec{.name = "--heartbeat",
               .value = "URL",
               .help = "instead of messages, GET this URL while the cluster has a leader"},
@@ -76,6 +79,20 @@ constexpr std::array notifier_flags{
               .kind = completes::name,
               .repeated = true}};
 
+constexpr std::array notifier_removal_flags{
+    removal_flag("--no-from", "send from the first recipient"),
+    removal_flag("--no-user", "do not log in at the mail server"),
+    no_secret_file_flag,
+    no_ca_file_flag,
+    removal_flag("--no-kind", "send all kinds"),
+    removal_flag("--no-tenant", "send what concerns any tenant")};
+constexpr auto notifier_set_flags = [] {
+  std::array<flag_spec, notifier_flags.size() + notifier_removal_flags.size()> out;
+  std::ranges::copy(notifier_removal_flags,
+                    std::ranges::transform(notifier_flags, out.begin(), without_default).out);
+  return out;
+}();
+
 /// Indexed by pb::Notifier::Type and Format. These names are JSON values.
 constexpr std::array<std::string_view, pb::Notifier::Type_ARRAYSIZE> notifier_types{
     "webhook", "smtp", "heartbeat"};
@@ -84,6 +101,16 @@ constexpr std::array<std::string_view, pb::Notifier::Format_ARRAYSIZE> webhook_f
 
 constexpr std::array<std::string_view, pb::Notifier::Tls_ARRAYSIZE> tls_modes{"", "required",
                                                                               "unverified", "off"};
+
+std::string notifier_type_name(const pb::Notifier& n) {
+  return std::string{pb::Notifier::Type_IsValid(n.type()) ? notifier_types.at(n.type())
+                                                          : "unknown"};
+}
+std::string webhook_format_name(const pb::Notifier& n) {
+  if (n.type() != pb::Notifier::WEBHOOK) return {};
+  return std::string{pb::Notifier::Format_IsValid(n.format()) ? webhook_formats.at(n.format())
+                                                              : "unknown"};
+}
 
 checked fill_destination(const invocation& i, pb::Notifier& to) {
   const auto is_given = [&](std::string_view type) { return i.has("--" + std::string{type}); };
@@ -135,7 +162,7 @@ checked fill_mail(const invocation& i, pb::Notifier& to) {
   if (!i.has("--to")) return refuse("--smtp needs --to", "such as --to ops@example.org");
   if (i.has("--user") != i.has("--secret-file"))
     return refuse("give --user and --secret-file together");
-  const auto mode = i.value("--tls").value_or("");
+  const auto mode = i.value("--tls") == "auto" ? "" : i.value("--tls").value_or("");
   to.set_tls(
       static_cast<pb::Notifier::Tls>(std::ranges::find(tls_modes, mode) - tls_modes.begin()));
   if (to.tls() > pb::Notifier::REQUIRED && (i.has("--user") || i.has("--ca-file")))
@@ -185,21 +212,26 @@ checked check_notifier_name(const invocation& i) {
   return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
 }
 
-result create_notifier(const invocation& i, const request_context& c) {
-  pb::Command command;
-  auto& target = *command.mutable_notify_create();
-  target.set_name(i.args[0]);
-  return check_notifier_name(i)
-      .and_then([&] { return fill_destination(i, target); })
-      .and_then([&] { return fill_mail(i, target); })
-      .and_then([&] { return fill_alert_filters(i, target); })
+/// `whole` has all the flags of the target, and `i` those that were given, whose files are read.
+checked fill_notifier(const invocation& whole, const invocation& i, pb::Notifier& target) {
+  return fill_destination(whole, target)
+      .and_then([&] { return fill_mail(whole, target); })
+      .and_then([&] { return fill_alert_filters(whole, target); })
       .and_then([&] {
         return secret_of(i).map([&](std::string text) { target.set_secret(std::move(text)); });
       })
       .and_then([&] {
         return ca_certificates_of(i).map([&](std::string text) { target.set_ca(std::move(text)); });
-      })
-      .map([&] { return propose(frame_kind::command, command, c); });
+      });
+}
+
+result create_notifier(const invocation& i, const request_context& c) {
+  pb::Command command;
+  auto& target = *command.mutable_notify_create();
+  target.set_name(i.args[0]);
+  return check_notifier_name(i).and_then([&] { return fill_notifier(i, i, target); }).map([&] {
+    return propose(frame_kind::command, command, c);
+  });
 }
 
 result act_on_notifier(const invocation& i, const request_context& c) {
@@ -213,6 +245,117 @@ result list_notifiers(const invocation& i, const request_context& c) {
   pb::Query query;
   query.mutable_notify_list();
   return read_request(query, i, c);
+}
+
+void add_notifier_settings(const pb::Notifier& n, json& to) {
+  const auto list = [](const auto& items) { return std::vector(items.begin(), items.end()); };
+  const bool is_mail = n.type() == pb::Notifier::SMTP;
+  const bool is_heartbeat = n.type() == pb::Notifier::HEARTBEAT;
+  add_changeable_settings(
+      to,
+      {{"format", webhook_format_name(n)},
+       {"smtp", is_mail ? n.server() : ""},
+       {"to", list(n.to())},
+       {"from", n.from()},
+       {"user", n.user()},
+       {"tls", tls_modes.at(pb::Notifier::Tls_IsValid(n.tls()) ? n.tls() : 0)},
+       {"every", is_heartbeat ? format_duration_ms(std::uint64_t{n.every_seconds()} * 1000) : ""},
+       {"severity", is_heartbeat ? "" : severity_name(n.severity())},
+       {"kind", list(n.kinds())},
+       {"tenant", list(n.tenants())}},
+      {{"webhook", n.type() == pb::Notifier::WEBHOOK},
+       {"heartbeat", is_heartbeat},
+       {"secret_file", n.has_secret()},
+       {"ca_file", n.has_ca()}});
+}
+
+/// Returns `i` with the flags for the settings that stay. The server stands for each secret.
+invocation with_kept_flags(invocation i, const pb::Notifier& old) {
+  json shown;
+  add_notifier_settings(old, shown);
+  for (const auto& [name, keys] : shown["secret_settings"].items())
+    shown["settings"][name] = old.server();
+  for (const auto& [name, value] : shown["settings"].items()) {
+    auto word = name;
+    std::ranges::replace(word, '_', '-');
+    const auto values = value.is_array() ? value : json::array({value});
+    if (!i.has("--no-" + word))
+      i.flags.try_emplace("--" + word, values.get<std::vector<std::string>>());
+  }
+  return i;
+}
+
+/// Checks the changed target like a new one, but sends only the given settings.
+result change_notifier(const invocation& i, const pb::Notifier& old, const request_context& c) {
+  using n = pb::Notifier;
+  constexpr auto fields = std::to_array<std::pair<std::string_view, std::uint32_t>>(
+      {{"format", n::kFormatFieldNumber},
+       {"to", n::kToFieldNumber},
+       {"from", n::kFromFieldNumber},
+       {"user", n::kUserFieldNumber},
+       {"tls", n::kTlsFieldNumber},
+       {"every", n::kEverySecondsFieldNumber},
+       {"secret-file", n::kSecretFieldNumber},
+       {"ca-file", n::kCaFieldNumber},
+       {"severity", n::kSeverityFieldNumber},
+       {"kind", n::kKindsFieldNumber},
+       {"tenant", n::kTenantsFieldNumber}});
+  pb::Command command;
+  auto& change = *command.mutable_notify_set();
+  change.set_name(old.name());
+  for (const auto& [word, field] : fields)
+    if (i.has("--" + std::string{word}) || i.has("--no-" + std::string{word}))
+      change.add_fields(field);
+  for (const auto type : notifier_types) {
+    if (!i.has("--" + std::string{type})) continue;
+    if (type != notifier_type_name(old))
+      return refuse("a target keeps its type", "delete it, and create it again");
+    change.add_fields(n::kUrlFieldNumber);
+    change.add_fields(n::kServerFieldNumber);
+  }
+  if (change.fields().empty()) return refuse("no setting given", "see `help notify set`");
+  return check_removals(i)
+      .and_then([&] { return fill_notifier(with_kept_flags(i, old), i, *change.mutable_target()); })
+      .map([&] { return propose(frame_kind::command, command, c); });
+}
+
+/// Returns the entry without any setting, which shows callers that the command changes the state.
+result empty_notifier_change(const invocation& i, const request_context& c) {
+  pb::Command command;
+  command.mutable_notify_set()->set_name(i.args[0]);
+  return propose(frame_kind::command, command, c);
+}
+
+/// `notify set` first reads the target.
+class notifier_change final : public procedure {
+ public:
+  explicit notifier_change(const procedure_plan& plan)
+      : inv_(plan.inv), op_(plan.op), timeout_ms_(plan.timeout_ms) {}
+
+  task::step start(task_clock /*now*/) override {
+    return send_one(list_notifiers(inv_, {.timeout_ms = timeout_ms_}));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    auto got = result_of(r);
+    if (which != 0 || !got.ok()) return finish_with(std::move(got));
+    for (const auto& old : got.answer->notifiers().items())
+      if (old.name() == inv_.arg(0))
+        return send_one(
+            change_notifier(inv_, old, {now.wall_ms, op_.client, op_.seq, timeout_ms_}));
+    return finish_with(make_error(errc::not_found,
+                                  "there is no notification target " + build::quoted(inv_.arg(0)),
+                                  "see `notify list`"));
+  }
+
+ private:
+  const invocation inv_;
+  const operation_id op_;
+  const std::uint32_t timeout_ms_;
+};
+
+std::unique_ptr<procedure> make_notifier_change(const procedure_plan& plan) {
+  return std::make_unique<notifier_change>(plan);
 }
 
 /// Queues a test message, and waits for the outcome of its only attempt.
@@ -249,9 +392,9 @@ class notifier_test final : public procedure {
     if (target.test_failure().starts_with("the server answered")) return {};
     if (target.test_failure().find("certificate") == std::string::npos)
       return "the leader sends the messages, so every node must be able to reach the server";
-    return std::string{"create the target again with --ca-file"} +
+    return std::string{"give the target its CA with --ca-file"} +
            (target.type() == pb::Notifier::SMTP && target.user().empty()
-                ? ", or with --tls unverified"
+                ? ", or use --tls unverified"
                 : "");
   }
 
@@ -279,16 +422,6 @@ std::unique_ptr<procedure> make_notifier_test(const procedure_plan& plan) {
 }
 
 // ---------------------------------------------------------------- answers
-
-std::string notifier_type_name(const pb::Notifier& n) {
-  return std::string{pb::Notifier::Type_IsValid(n.type()) ? notifier_types.at(n.type())
-                                                          : "unknown"};
-}
-std::string webhook_format_name(const pb::Notifier& n) {
-  if (n.type() != pb::Notifier::WEBHOOK) return {};
-  return std::string{pb::Notifier::Format_IsValid(n.format()) ? webhook_formats.at(n.format())
-                                                              : "unknown"};
-}
 
 std::string notifier_filters_text(const pb::Notifier& n) {
   if (n.type() == pb::Notifier::HEARTBEAT)
@@ -328,24 +461,27 @@ std::string notifiers_text(const command_result& r, const invocation& inv,
 
 json notifier_json(const pb::Notifier& n) {
   const auto list = [](const auto& items) { return std::vector(items.begin(), items.end()); };
-  return {{"name", n.name()},
-          {"type", notifier_type_name(n)},
-          {"format", webhook_format_name(n)},
-          {"server", n.server()},
-          {"has_secret", n.has_secret()},
-          {"user", n.user()},
-          {"tls", tls_modes.at(pb::Notifier::Tls_IsValid(n.tls()) ? n.tls() : 0)},
-          {"from", n.from()},
-          {"to", list(n.to())},
-          {"severity", severity_name(n.severity())},
-          {"kinds", list(n.kinds())},
-          {"tenants", list(n.tenants())},
-          {"every_seconds", n.every_seconds()},
-          {"delivered_ms", n.delivered_ms()},
-          {"failure", n.failure()},
-          {"failing_since_ms", n.failing_ms()},
-          {"backlog", n.backlog()},
-          {"dropped", n.dropped()}};
+  json out{{"name", n.name()},
+           {"type", notifier_type_name(n)},
+           {"format", webhook_format_name(n)},
+           {"server", n.server()},
+           {"has_secret", n.has_secret()},
+           {"user", n.user()},
+           {"tls", tls_modes.at(pb::Notifier::Tls_IsValid(n.tls()) ? n.tls() : 0)},
+           {"from", n.from()},
+           {"to", list(n.to())},
+           {"severity", severity_name(n.severity())},
+           {"kinds", list(n.kinds())},
+           {"tenants", list(n.tenants())},
+           {"every_seconds", n.every_seconds()},
+           {"delivered_ms", n.delivered_ms()},
+           {"failure", n.failure()},
+           {"failing_since_ms", n.failing_ms()},
+           {"backlog", n.backlog()},
+           {"dropped", n.dropped()},
+           {"revision", n.revision()}};
+  add_notifier_settings(n, out);
+  return out;
 }
 
 json notifiers_json(const command_result& r, const invocation* inv) {
@@ -359,23 +495,28 @@ json notifiers_json(const command_result& r, const invocation* inv) {
 
 const resource& notify_resource() {
   static const resource all{
-      .commands = {{"notify", "create", new_notifier_arg, notifier_flags,
-                    "send what needs a person to a webhook or by mail",
-                    "notify create ops --webhook https://chat.example.org/hooks/x --format slack",
-                    contract::log_entry(harmless, "NotificationTarget"), action::request,
-                    create_notifier},
-                   {"notify", "test", notifier_arg, no_flags,
-                    "send a test message, and report whether it was accepted", "notify test ops",
-                    contract::log_entry(harmless, "NotificationTarget"), action::request,
-                    act_on_notifier, make_notifier_test},
-                   {"notify", "list", no_args, stale_flag,
-                    "list notification targets and their status", "notify list",
-                    contract::read("NotificationTargetList"), action::request, list_notifiers},
-                   {"notify", "delete", notifier_arg, no_flags, "delete a notification target",
-                    "notify delete ops",
-                    contract::log_entry(destroys(
-                        "The target is deleted with its secrets, and gets no more notifications.")),
-                    action::request, act_on_notifier}},
+      .commands =
+          {{"notify", "create", new_notifier_arg, notifier_flags,
+            "send what needs a person to a webhook or by mail",
+            "notify create ops --webhook https://chat.example.org/hooks/x --format slack",
+            contract::log_entry(harmless, "NotificationTarget"), action::request, create_notifier},
+           {"notify", "set", notifier_arg, notifier_set_flags,
+            "change a notification target, or replace its secret",
+            "notify set ops --severity critical",
+            contract::log_entry(harmless, "NotificationTarget").needs(edited_settings_level),
+            action::request, empty_notifier_change, make_notifier_change},
+           {"notify", "test", notifier_arg, no_flags,
+            "send a test message, and report whether it was accepted", "notify test ops",
+            contract::log_entry(harmless, "NotificationTarget"), action::request, act_on_notifier,
+            make_notifier_test},
+           {"notify", "list", no_args, stale_flag, "list notification targets and their status",
+            "notify list", contract::read("NotificationTargetList"), action::request,
+            list_notifiers},
+           {"notify", "delete", notifier_arg, no_flags, "delete a notification target",
+            "notify delete ops",
+            contract::log_entry(destroys(
+                "The target is deleted with its secrets, and gets no more notifications.")),
+            action::request, act_on_notifier}},
       .views = {{pb::Answer::kNotifiersFieldNumber, notifiers_text, notifiers_json}}};
   return all;
 }

@@ -7,6 +7,21 @@
 
 namespace blixard::cli {
 
+tl::expected<void, error> check_removals(const invocation& i) {
+  for (const auto& [flag, values] : i.flags)
+    if (const auto removal = "--no" + flag.substr(1); i.has(removal))
+      return build::refuse(flag + " and " + removal + " cannot be combined");
+  return {};
+}
+
+void add_changeable_settings(json& object, const json& settings, const json& secrets) {
+  object["settings"] = object["secret_settings"] = json::object();
+  for (const auto& [name, value] : settings.items())
+    if (value != "" && value != json::array()) object["settings"][name] = value;
+  for (const auto& [name, is_set] : secrets.items())
+    if (is_set == true) object["secret_settings"][name] = json::array();
+}
+
 tl::expected<url_parts, error> url_flag(const invocation& i, std::string_view flag,
                                         std::initializer_list<std::string_view> schemes) {
   const auto parts = split_url(i.values(flag).back());

@@ -7,8 +7,9 @@
 #include <string_view>
 #include <tl/expected.hpp>
 
+#include "messages/domain/levels.hpp"
 #include "runtime/base/text/url.hpp"
-#include "runtime/cli/core/commands.hpp"
+#include "runtime/cli/core/resource.hpp"
 
 namespace blixard::cli {
 
@@ -18,6 +19,19 @@ inline constexpr flag_spec ca_file_flag{
     .help = "local file with the CA certificate to trust for this server",
     .kind = completes::file,
     .by_default = "the hosts' CAs"};
+
+constexpr flag_spec removal_flag(std::string_view name, std::string_view help) {
+  return {.name = name, .help = help, .level = edited_settings_level};
+}
+inline constexpr auto no_ca_file_flag = removal_flag("--no-ca-file", "trust the hosts' CAs again");
+inline constexpr auto no_secret_file_flag = removal_flag("--no-secret-file", "remove the secret");
+
+/// Refuses a flag that is given together with its removal, such as --user with --no-user.
+[[nodiscard]] tl::expected<void, error> check_removals(const invocation& i);
+
+/// Adds `settings` and `secret_settings` to an object (changeable_settings_json() describes them).
+/// Leaves out the settings that are empty, and the secrets that are false.
+void add_changeable_settings(json& object, const json& settings, const json& secrets);
 
 /// Parses the URL in `flag`. An error never quotes it, because it may contain a secret. The result
 /// points into the invocation.

@@ -40,8 +40,20 @@ pb::Sso shown_sso(pb::Sso settings) {
   settings.clear_client_secret();
   settings.set_has_cli_client_secret(!settings.cli_client_secret().empty());
   settings.clear_cli_client_secret();
+  settings.set_has_ca(!settings.ca().empty());
   settings.clear_ca();
   return settings;
+}
+
+void remove_cleared_settings(pb::Sso& now) {
+  for (const auto field : now.cleared()) {
+    if (field == pb::Sso::kClientSecretFieldNumber) now.clear_client_secret();
+    if (field == pb::Sso::kCaFieldNumber) now.clear_ca();
+    if (field != pb::Sso::kCliClientIdFieldNumber) continue;
+    now.clear_cli_client_id();
+    now.clear_cli_client_secret();
+  }
+  now.clear_cleared();
 }
 
 /// A secret and a CA belong to one provider, so a new issuer starts from the defaults.
@@ -63,6 +75,10 @@ void set_sso(const command_context& w, const pb::Sso& wanted, pb::Answer& answer
       now.clear_cli_client_id();
       now.clear_cli_client_secret();
     }
+  }
+  if (w.level() >= edited_settings_level) {
+    remove_cleared_settings(now);
+    now.set_revision(w.applied.value());
   }
   if (now.issuer().empty() || now.client_id().empty())
     return refuse(answer, errc::invalid_argument, "a new provider needs --issuer and --client-id");

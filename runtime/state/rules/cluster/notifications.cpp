@@ -9,6 +9,7 @@
 #include "messages/domain/alerts.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/saved_state.hpp"
+#include "runtime/model/spec_fields.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/rules/cluster/saved_state.hpp"
@@ -91,12 +92,14 @@ pb::Notification message_for(const pb::Notifier& target, std::vector<const pb::A
 }
 
 /// Queues the open problems that were raised from log index `from` to `to`, and stores the target.
+/// Leaves out those that it has already got with the settings `before`.
 void enqueue_open(const command_context& w, const pb::Notifier& target, std::uint64_t from,
-                  std::uint64_t to) {
+                  std::uint64_t to, const pb::Notifier* before = nullptr) {
   std::vector<const pb::Alert*> open;
   std::get<alert_table>(w.tables.all).items().for_each([&](const alert_table::item& i) {
     const auto index = i.message->index();
     if (!i.message->is_incident() && index >= from && index <= to &&
+        (before == nullptr || !wants(*before, *i.message)) &&
         silence_of(std::get<silence_table>(w.tables.all), *i.message, w.time_ms) == nullptr)
       open.push_back(i.message.get());
   });
@@ -106,6 +109,7 @@ void enqueue_open(const command_context& w, const pb::Notifier& target, std::uin
 pb::Notifier shown_notifier(const machine::tables& t, pb::Notifier target) {
   target.set_backlog(static_cast<std::uint32_t>(queued_keys(t, target.name()).size()));
   target.set_has_secret(!target.secret().empty());
+  target.set_has_ca(!target.ca().empty());
   target.clear_url();
   target.clear_secret();
   target.clear_ca();
@@ -127,19 +131,25 @@ pb::Notifier requested_notifier(pb::Notifier target) {
   return target;
 }
 
+/// Returns false and sets the error in `answer` if the target cannot be stored.
+bool check_notifier(const pb::Notifier& target, pb::Answer& answer) {
+  if (target.url().empty() || !pb::Notifier::Type_IsValid(target.type()) ||
+      (target.type() == pb::Notifier::HEARTBEAT && target.every_seconds() == 0))
+    refuse(answer, errc::invalid_argument, "the target is incomplete");
+  else if (target.ByteSizeLong() > notifier_max_bytes)
+    refuse(answer, errc::too_large, "a target's settings can have at most 64 KiB");
+  return answer.error() == 0;
+}
+
 void create_notifier(const command_context& w, const pb::Notifier& wanted, pb::Answer& answer) {
   const auto& all = notifiers_of(w.tables);
   if (!is_dns_label(wanted.name()))
     return refuse(answer, errc::invalid_argument, "the name " + quote(wanted.name()) + name_rule);
-  if (wanted.url().empty() || !pb::Notifier::Type_IsValid(wanted.type()) ||
-      (wanted.type() == pb::Notifier::HEARTBEAT && wanted.every_seconds() == 0))
-    return refuse(answer, errc::invalid_argument, "the target is incomplete");
-  if (wanted.ByteSizeLong() > notifier_max_bytes)
-    return refuse(answer, errc::too_large, "a target's settings can have at most 64 KiB");
+  if (!check_notifier(wanted, answer)) return;
   if (all.find(wanted.name()) != nullptr)
     return refuse(answer, errc::already_exists,
                   "notification target " + quote(wanted.name()) + " already exists",
-                  "to change it, delete it and create it again");
+                  "see `help notify set`");
   if (all.items().size() >= notifiers_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(notifiers_max) +
@@ -147,6 +157,7 @@ void create_notifier(const command_context& w, const pb::Notifier& wanted, pb::A
   mark_set_up_again(w, std::string{omitted_notifier_prefix} + wanted.name());
   auto target = requested_notifier(wanted);
   target.set_events_index(w.applied.value());
+  if (w.level() >= edited_settings_level) target.set_revision(w.applied.value());
   // The new target learns of the open problems, because it will get their resolutions.
   enqueue_open(w, target, 0, UINT64_MAX);
   *answer.mutable_notifiers()->add_items() = shown_notifier(w.tables, std::move(target));
@@ -161,6 +172,39 @@ const pb::Notifier* find_notifier(const command_context& w, const std::string& n
   else
     answer.mutable_done();
   return found;
+}
+
+/// The client checks how the settings fit together, against the target that it has read. The rules
+/// that guard the secret are checked here too, because the target may have changed since.
+void set_notifier(const command_context& w, const pb::NotifierSet& change, pb::Answer& answer) {
+  using n = pb::Notifier;
+  const auto* found = find_notifier(w, change.name(), answer);
+  if (found == nullptr) return;
+  const n old = *found;
+  n target = old;
+  const auto replaces = [&](int field) {
+    return std::ranges::contains(change.fields(), static_cast<std::uint32_t>(field));
+  };
+  for (int i = 0; i < n::descriptor()->field_count(); ++i) {
+    const auto* field = n::descriptor()->field(i);
+    if (is_notifier_setting(field->number()) && replaces(field->number()))
+      model::copy_field(target, change.target(), field);
+  }
+  if (change.target().type() != old.type())
+    return refuse(answer, errc::invalid_argument, "a target keeps its type",
+                  "delete it, and create it again");
+  if (!check_notifier(target, answer)) return;
+  if (target.server() != old.server() && !target.secret().empty() &&
+      !replaces(n::kSecretFieldNumber))
+    return refuse(answer, errc::invalid_argument,
+                  "the secret is not sent to another server unless --secret-file gives it again");
+  if (!target.user().empty() && target.tls() > n::REQUIRED)
+    return refuse(answer, errc::invalid_argument,
+                  "a password is sent only over a verified connection; change --tls or --user");
+  target.set_revision(w.applied.value());
+  if (old.severity() != pb::SEVERITY_INFO) target.set_events_index(w.applied.value());
+  enqueue_open(w, target, 0, UINT64_MAX, &old);
+  *answer.mutable_notifiers()->add_items() = shown_notifier(w.tables, std::move(target));
 }
 
 void delete_notifier(const command_context& w, const std::string& name, pb::Answer& answer) {
@@ -323,12 +367,21 @@ void show_failing_notifiers(const machine::tables& t, pb::ClusterStatus& out) {
   });
 }
 
+bool is_notifier_setting(int field) noexcept {
+  using n = pb::Notifier;
+  return (field >= n::kFormatFieldNumber && field <= n::kEverySecondsFieldNumber) ||
+         field == n::kTlsFieldNumber;
+}
+
 const rule_set& notifier_rules() {
   using c = pb::Command;
   static const rule_set all{
       .commands = {{c::kNotifyCreateFieldNumber, notifications_level, proposer::client,
                     size_check::not_needed, replica_effect::none, data_flow::none,
                     needs::admin_of_all, run<&c::notify_create, create_notifier>},
+                   {c::kNotifySetFieldNumber, edited_settings_level, proposer::client,
+                    size_check::not_needed, replica_effect::none, data_flow::none,
+                    needs::admin_of_all, run<&c::notify_set, set_notifier>},
                    {c::kNotifyDeleteFieldNumber, notifications_level, proposer::client,
                     size_check::not_needed, replica_effect::none, data_flow::none,
                     needs::admin_of_all, run<&c::notify_delete, delete_notifier>},

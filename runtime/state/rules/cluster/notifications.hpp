@@ -28,4 +28,7 @@ void show_failing_notifiers(const machine::tables& t, pb::ClusterStatus& out);
 [[nodiscard]] const pb::Silence* silence_of(const silence_table& all, const pb::Alert& problem,
                                             std::int64_t now_ms);
 
+/// Returns true for the fields of pb::Notifier that `notify set` can replace.
+[[nodiscard]] bool is_notifier_setting(int field) noexcept;
+
 }  // namespace blixard::state

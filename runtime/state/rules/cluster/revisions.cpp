@@ -1,5 +1,6 @@
 // See revisions.hpp.
 #include "runtime/state/rules/cluster/revisions.hpp"
+#include "runtime/state/rules/access/sso.hpp"
 
 #include <algorithm>
 #include <optional>
@@ -219,6 +220,14 @@ bool check_conditions(const machine::tables& t, const pb::Command& c, pb::Answer
   if (c.has_cluster_set() && t.level() >= settings_revision_level)
     return revision_of(settings_in_effect(t)) == c.if_revision() ||
            has_changed("a setting of the cluster");
+  const auto has_revision = [&c](const auto* row) {
+    return (row != nullptr ? row->revision() : 0) == c.if_revision();
+  };
+  if (c.has_sso_set() && t.level() >= edited_settings_level)
+    return has_revision(sso_settings(t)) || has_changed("single sign-on");
+  if (const auto& name = c.notify_set().name(); c.has_notify_set())
+    return has_revision(std::get<notifier_table>(t.all).find(name)) ||
+           has_changed("notification target " + quote(name));
   const auto ref = object_changed_by(t, c);
   if (!ref) {
     refuse(answer, errc::invalid_argument, "this command does not change an object with a revision",

@@ -10,6 +10,7 @@
 #include "runtime/describe/text.hpp"
 #include "runtime/model/spec_fields.hpp"
 #include "runtime/state/rules/access/sso.hpp"
+#include "runtime/state/rules/cluster/notifications.hpp"
 #include "runtime/state/rules/cluster/settings.hpp"
 #include "runtime/state/rules/data/policies.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -28,6 +29,9 @@ const FieldDescriptor* field_of(int number) {
 bool is_secret_field(const FieldDescriptor* field) {
   static const std::array secrets{field_of<pb::ProcessImage>(pb::ProcessImage::kEnvFieldNumber),
                                   field_of<pb::FirstBoot>(pb::FirstBoot::kPasswordHashFieldNumber),
+                                  field_of<pb::Notifier>(pb::Notifier::kUrlFieldNumber),
+                                  field_of<pb::Notifier>(pb::Notifier::kSecretFieldNumber),
+                                  field_of<pb::Notifier>(pb::Notifier::kCaFieldNumber),
                                   field_of<pb::Sso>(pb::Sso::kClientSecretFieldNumber),
                                   field_of<pb::Sso>(pb::Sso::kCliClientSecretFieldNumber)};
   return field->type() == FieldDescriptor::TYPE_BYTES || std::ranges::count(secrets, field) != 0;
@@ -132,6 +136,15 @@ std::unique_ptr<Message> settings_in(const Row* row, int last_setting = INT32_MA
   return out;
 }
 
+std::unique_ptr<Message> notifier_settings_of(const machine::tables& t, const std::string& name) {
+  auto out = settings_in(std::get<notifier_table>(t.all).find(name));
+  const auto& fields = *pb::Notifier::descriptor();
+  for (int i = 0; i < fields.field_count(); ++i)
+    if (!is_notifier_setting(fields.field(i)->number()))
+      pb::Notifier::GetReflection()->ClearField(out.get(), fields.field(i));
+  return out;
+}
+
 std::unique_ptr<Message> vm_settings_of(const fleet& all, const pb::VmSet& set) {
   const auto vm = all.vm(tenant_or_default(set.tenant()), set.name());
   if (!vm) return std::make_unique<pb::VmSpec>();
@@ -181,7 +194,9 @@ std::unique_ptr<Message> settings_changed_by(const machine::tables& t, const pb:
     case cmd::kClusterSet:
       return std::make_unique<pb::ClusterSettings>(settings_in_effect(t));
     case cmd::kSsoSet:
-      return settings_in(sso_settings(t));
+      return settings_in(sso_settings(t), pb::Sso::kRevisionFieldNumber - 1);
+    case cmd::kNotifySet:
+      return notifier_settings_of(t, c.notify_set().name());
     case cmd::kQuotaSet:
       return settings_in(std::get<quota_table>(t.all).find(c.quota_set().quota().tenant()));
     case cmd::kQuotaDelete:

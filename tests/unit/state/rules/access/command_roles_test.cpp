@@ -143,8 +143,9 @@ std::vector<permission_case> level_3() {
   rows.push_back({"replica_move { tenant: 'shop' name: 'shop-db' }", operators_of_all});
   rows.push_back(
       {"access_set { name: 'group:a' tenant: 'shop' role: ROLE_ADMIN }", admins_in_shop});
-  for (const auto* command : {"maintenance_start {}", "notify_create {}", "notify_delete: 'x'",
-                              "notify_test: 'x'", "sso_set {}", "sso_delete {}"})
+  for (const auto* command :
+       {"maintenance_start {}", "notify_create {}", "notify_set {}", "notify_delete: 'x'",
+        "notify_test: 'x'", "sso_set {}", "sso_delete {}"})
     rows.push_back({command, admins_of_all});
   return rows;
 }
