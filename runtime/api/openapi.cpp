@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "messages/errc.hpp"
+#include "runtime/api/edit_rules.hpp"
 #include "runtime/api/least_roles.hpp"
 #include "runtime/api/result_schemas.hpp"
 #include "runtime/api/routes.hpp"
@@ -110,11 +111,13 @@ json parameters_of(const route& r) {
   return out;
 }
 
-json body_of(const std::vector<parameter>& parameters) {
+json body_of(const std::vector<parameter>& parameters, const cli::command_spec* command = nullptr) {
   json schema{{"type", "object"}, {"additionalProperties", false}, {"properties", json::object()}};
   for (const auto& m : parameters) {
     auto one = schema_of(m);
     describe(m, one);
+    if (auto rule = command != nullptr ? edit_rule_of(*command, m.flag) : json(); !rule.is_null())
+      one["x-edit"] = std::move(rule);
     schema["properties"][m.name] = std::move(one);
     if (m.required) schema["required"].push_back(m.name);
   }
@@ -202,8 +205,8 @@ json operation_of(const route& r, const result_schemas& results) {
                                          : json::array({reference_to("parameters/IdempotencyKey")});
   if (r.is_single_log_entry) out["parameters"].push_back(reference_to("parameters/IfMatch"));
   if (!r.reads)
-    out["requestBody"] =
-        uploads ? json{{"required", true}, {"content", file_content()}} : body_of(r.parameters);
+    out["requestBody"] = uploads ? json{{"required", true}, {"content", file_content()}}
+                                 : body_of(r.parameters, r.spec);
   out["responses"] = responses_of(r.type, results.of(*r.spec));
   if (cli::is_vm_screen(*r.spec)) {
     auto& content = out["responses"]["200"]["content"];

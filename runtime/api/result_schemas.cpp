@@ -172,7 +172,8 @@ json sample_of(const kind_of_result& kind, const cli::invocation& command,
   for (int i = kind.name.ends_with("List") ? 2 : 1; items != nullptr && i > 0; --i)
     fill_field(result, items, 1, rule, 0);
   auto out = std::move(cli::json_of({.answer = answer}, &command).at(std::string{kind.member}));
-  if (command.spec->verb == "show") out.erase("settings");  // list items do not have it
+  if (command.spec->verb == "show")  // list items do not have these
+    for (const auto* key : {"settings", "secret_settings"}) out.erase(key);
   return out;
 }
 
@@ -308,8 +309,11 @@ void result_schemas::describe_maps() {
     node[period] = members_at(named_["VmFigures"])[period];  // only with --node
   }
   // These are the parameters of the object's `set`.
-  for (const auto* name : {"Vm", "Disk", "Network", "Service", "Policy", "Quota"})
+  for (const auto* name :
+       {"Vm", "Disk", "Network", "Service", "Policy", "Quota", "NotificationTarget", "Sso"}) {
     members_at(named_[name])["settings"] = any_object();
+    members_at(named_[name])["secret_settings"] = map_of(array_of(of_type("string")));
+  }
 }
 
 void result_schemas::add_unsampled_keys() {

@@ -132,7 +132,7 @@ json answer_json(const command_result& r, const command_result& shown, const inv
       out["warnings"].push_back(std::move(warning));
   if (r.ok() && r.answer && inv != nullptr && inv->spec->verb == "show")
     if (auto shown = changeable_settings_json(*r.answer); !shown.is_null())
-      out["result"]["settings"] = std::move(shown);
+      out["result"].update(shown);
   return out;
 }
 

@@ -21,6 +21,7 @@
 #include "runtime/cli/commands/cluster/problem.hpp"
 #include "runtime/cli/commands/cluster/rebalance.hpp"
 #include "runtime/cli/commands/cluster/selftest_report.hpp"
+#include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format.hpp"
@@ -378,6 +379,21 @@ json settings_json(const pb::ClusterSettings& s) {
           {"notify_after_seconds", s.notify_after_seconds()}};
 }
 
+/// Returns the settings as `cluster set` takes them.
+json cluster_set_json(const pb::ClusterSettings& s) {
+  const auto rate = [](std::uint64_t bytes) { return bytes == 0 ? "none" : size_setting(bytes); };
+  return {{"voters", s.voters()},
+          {"failover_after", seconds_setting(s.failover_after_seconds())},
+          {"keep_deleted", seconds_setting(s.keep_deleted_seconds())},
+          {"verify_every", seconds_setting(s.verify_every_seconds())},
+          {"max_migrations", s.moves_at_once()},
+          {"shutdown_drain", seconds_setting(s.shutdown_drain_seconds())},
+          {"resync_bandwidth", rate(s.resync_bandwidth())},
+          {"node_bandwidth", rate(s.node_bandwidth())},
+          {"migration_bandwidth", rate(s.migration_bandwidth())},
+          {"notify_after", seconds_setting(s.notify_after_seconds())}};
+}
+
 json status_json(const command_result& r) {
   const auto& s = r.answer->status();
   json nodes = json::array();
@@ -412,8 +428,11 @@ json status_json(const command_result& r) {
            {"behind", std::vector<std::uint64_t>(s.behind().begin(), s.behind().end())},
            {"nodes", std::move(nodes)}};
   if (s.has_summary()) out["summary"] = summary_json(s.summary());
-  if (s.has_settings()) out["settings"] = settings_json(s.settings());
-  if (s.has_settings()) out["revision"] = revision_of(s.settings());
+  if (s.has_settings()) {
+    out["settings"] = settings_json(s.settings());
+    out["changeable_settings"] = cluster_set_json(s.settings());
+    out["revision"] = revision_of(s.settings());
+  }
   out["one_host"] = failover_status_json(s);
   out.update(list_json("failing_notifications", s.failing_notifiers(), [](const pb::Notifier& n) {
     return json{{"name", n.name()},

@@ -174,13 +174,19 @@ void adjust_vm_settings(const pb::Vm& vm, settings& out) {
 
 json changeable_json(object_kind kind, std::string_view command, const settings& all) {
   const auto flags = std::ranges::find(command_table(), command, &command_spec::name)->flags;
-  auto out = json::object();
+  json out{{"settings", json::object()}, {"secret_settings", json::object()}};
   for (const auto& key : section_of(kind).keys) {
     const auto values = all.find(key.name);
     // Sending `ttl` back would begin the countdown again.
-    if (values != all.end() && !key.is_secret && key.name != "ttl" &&
-        std::ranges::count(flags, key.flag.name, &flag_spec::name) != 0)
-      out[key.name] = values_json(key, values->second);
+    if (values == all.end() || key.name == "ttl" ||
+        std::ranges::count(flags, key.flag.name, &flag_spec::name) == 0)
+      continue;
+    const auto key_of = [](const std::string& pair) { return pair.substr(0, pair.find('=')); };
+    if (key.is_secret)
+      out["secret_settings"][key.name] =
+          key.has_pairs() ? in_order(values->second, key_of) : setting_values{};
+    else
+      out["settings"][key.name] = values_json(key, values->second);
   }
   return out;
 }
@@ -357,8 +363,12 @@ json changeable_settings_json(const pb::Answer& a) {
     return changeable_json(ref::NETWORK, "network set", settings_of(a.networks().items(0)));
   if (a.services().items_size() == 1)
     return changeable_json(ref::SERVICE, "service set", settings_of(a.services().items(0)));
-  if (a.policies().items_size() == 1)
-    return changeable_json(ref::POLICY, "policy set", settings_of(a.policies().items(0)));
+  if (a.policies().items_size() == 1) {
+    const auto& policy = a.policies().items(0);
+    auto all = settings_of(policy);
+    if (!policy.url().empty() && !policy.lacks_secrets()) all["secrets"] = {};
+    return changeable_json(ref::POLICY, "policy set", all);
+  }
   if (a.quotas().items_size() == 1)
     return changeable_json(ref::QUOTA, "quota set", settings_of(a.quotas().items(0)));
   return nullptr;

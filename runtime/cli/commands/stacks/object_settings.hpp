@@ -25,8 +25,9 @@ namespace blixard::cli {
 [[nodiscard]] settings settings_of(const pb::Quota& quota);
 [[nodiscard]] settings settings_of(const pb::Access::Grant& grant);
 
-/// Returns the `settings` of a `show` answer: those that `set` accepts, without secrets. Returns
-/// null for other kinds of objects.
+/// Returns two members of a `show` answer. `settings` has those that `set` accepts, without
+/// secrets. `secret_settings` names the secrets that are set, each with its keys if it consists of
+/// pairs. Returns null for other kinds of objects.
 [[nodiscard]] json changeable_settings_json(const pb::Answer& answer);
 
 /// Returns why the rules or policies in an answer do not do what they seem to.
