@@ -206,7 +206,6 @@ class WebUiTest(PageCase):
         b.click("Save")
         b.sees("Somebody else has changed", "dialog [role=alert]")
         self.assertEqual(self.demo.vm("draft")["priority"], 100)
-        b.click("Load changes")
         eventually("the form shows the other change", lambda: b.value("Memory") == "300M")
         self.submit("Save")
         vm = self.demo.vm("draft")

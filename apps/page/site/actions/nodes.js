@@ -64,7 +64,10 @@ export const invite = () => taskAction('Add a host', 'node invite', CLUSTER_ADMI
 export const clusterActions = () => [
   action('Patch all hosts', 'cluster maintain', CLUSTER_ADMIN, { without: ['no_wait'] }),
   action('Rebalance', 'cluster rebalance', CLUSTER_OPERATOR, { button: 'Run' }),
-  action('Change settings', 'cluster set', CLUSTER_ADMIN, { button: 'Save', text: 'Empty fields keep their values.' }),
+  action('Change settings', 'cluster set', CLUSTER_ADMIN, {
+    show: 'cluster status',
+    pick: ({ changeable_settings: settings, revision }) => ({ settings, revision }),
+  }),
 ];
 
 const migrationText = ({ to, live, note }) =>

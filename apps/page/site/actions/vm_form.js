@@ -11,11 +11,20 @@ import { runVmAction } from './vms.js';
 
 /** `no_preempt` has no effect, the CD drive's field replaces `eject`, and a form edits one VM. */
 const OMITTED = ['no_preempt', 'eject', 'select'];
+const UNITS = Object.entries({ d: 86400, h: 3600, m: 60, s: 1 });
+
+/** A VM's `settings` lack its TTL, because a program that sent them back would begin the countdown again. */
+function withTtl(vm) {
+  const seconds = vm.job?.ttl_seconds;
+  const [unit, length] = UNITS.find(([, one]) => seconds % one === 0) ?? [];
+  return seconds ? { ...vm, settings: { ...vm.settings, ttl: seconds / length + unit } } : vm;
+}
 
 export function edit(vm) {
   const isUp = !['stopped', 'pending', 'failed'].includes(vm.phase);
   return openEditForm('vm set', {
     show: 'vm show',
+    pick: withTtl,
     title: `Edit ${fullName(vm)}`,
     text: [
       vm.stack ? `This VM belongs to the stack ${vm.stack}, whose next apply undoes changes made here.`
@@ -33,9 +42,10 @@ export function edit(vm) {
   });
 }
 
-/** Returns the changed fields that can have to wait for the next start. An undo switch counts as its setting. */
-const changesAtNextStart = values => commands.get('vm set').fields.filter(field =>
-  field.effect.endsWith('at the next start') && (field.name in values || `no_${field.name}` in values));
+/** Returns the changed fields that can have to wait for the next start. A reset counts as its setting. */
+const changesAtNextStart = values => commands.get('vm set').fields.filter(({ name, effect, edit: rule }) =>
+  effect.endsWith('at the next start') &&
+  [name, ...Object.keys(rule.reset ?? {}), rule.remove?.parameter].some(one => one in values));
 
 function restartNote(values) {
   const labels = isCertain => changesAtNextStart(values)

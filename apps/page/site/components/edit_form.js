@@ -1,109 +1,147 @@
-// A form that edits an object. It starts with the object's current settings and sends only what the user has changed.
-// The node refuses the command if somebody else has changed the object in the meantime (If-Match).
-import { read } from '../data/api.js';
+// The form that edits any object. It starts with the object's settings, and sends only what the user has changed. The
+// node declares how a setting is reset, and which ones depend on each other (`field.edit`, from `x-edit`).
+//
+// The node refuses the command if somebody else has changed the object in the meantime (If-Match). The form then merges
+// their changes into its fields, lists by item, and shows them before the user saves again.
+import { Failure, read } from '../data/api.js';
 import { commandLine, commands } from '../data/commands.js';
-import { h, redraw } from '../lib/view.js';
-import { typedOf, valueOf } from './fields.js';
+import { h } from '../lib/view.js';
+import { MASK, labelOf, typedOf, valueOf } from './fields.js';
 import { openForm } from './form.js';
 import { notifyFailed } from './run.js';
 
-/** `vm set` adds to these lists. The switch empties the list first. */
-const MERGED_LISTS = {
-  label: 'no_labels',
-  port: 'no_ports',
-  publish: 'no_published_ports',
-  env: 'no_environment',
-  require: 'no_requirements',
-};
-/** A change of one of these fields replaces all of them. */
-const REPLACED_TOGETHER = { 'policy set': ['label', 'vm'] };
-/** Switches that undo a setting, besides those above and no_NAME. */
-const UNDO_SWITCHES = { ssh_key: 'no_ssh_keys', no_preempt: 'preempt' };
-/** The values that remove a setting, by command, if they are not the default of a new object. */
-const EMPTY_VALUES = {
-  'vm set': { node: 'any', append: '' },
-  'disk set': { iops: '0', bandwidth: '0' },
-  'quota set': { vms: 'none', vcpus: 'none', memory: 'none', disk: 'none' },
-  'network set': Object.fromEntries(
-    ['dns', 'reserve', 'tenant', 'gateway', 'gateway6', 'range', 'floating'].map(name => [name, 'none'])),
-};
+const isSame = (a, b) => JSON.stringify(a) === JSON.stringify(b);
+const isMasked = value => String(value).includes(MASK);
 
-const fieldsOf = command => commands.get(command)?.fields ?? [];
-const fieldIn = (command, name) => fieldsOf(command).find(field => field.name === name);
+/** Returns what identifies an item of a list: the K of K=V, K!=V and !K, or the host's side of two ports. */
+const keyOf = ({ valueName }, item) => valueName.includes('=') ? item.replace(/^!|!?=.*/gs, '')
+  : valueName.endsWith(':GUEST') ? item.replace(/:\d+|\/tcp$/g, '') : item;
 
-const undoSwitchOf = (command, { name }) => [MERGED_LISTS[name], UNDO_SWITCHES[name], `no_${name}`]
-  .find(undo => fieldIn(command, undo)?.isSwitch);
+const withKeys = (field, items, keys) => (items ?? []).filter(item => keys.includes(keyOf(field, item)));
 
-/** Returns the value that an emptied field stands for, or undefined if the setting then stays as it is. */
-const emptyValueOf = (command, { name }) => EMPTY_VALUES[command]?.[name] ??
-  fieldIn(command.replace(/set$/, 'create'), name)?.defaultValue.match(/^\S+$/)?.[0];
-
-/** Returns the parameters that remove a setting. */
-function cleared(command, field) {
-  const undo = undoSwitchOf(command, field);
-  if (undo) return { [undo]: true };
-  const value = emptyValueOf(command, field);
-  return value === undefined ? {} : { [field.name]: field.repeated ? [value] : value };
+function changedKeys(field, before, after) {
+  const keys = new Set([...before ?? [], ...after ?? []].map(item => keyOf(field, item)));
+  return [...keys].filter(key => !isSame(withKeys(field, before, [key]), withKeys(field, after, [key])));
 }
 
-/** `quota set` merges its list of POOL=SIZE. */
-function poolLimits(old = [], value = []) {
-  const poolOf = limit => limit.split('=')[0];
-  const removed = old.map(poolOf).filter(pool => !value.map(poolOf).includes(pool));
-  return { pool: [...value, ...removed.map(pool => `${pool}=none`)] };
+/** Returns the value of each field for an object. Masks stand for its secrets. */
+function valuesIn(fields, { settings, secret_settings: secrets = {} }) {
+  const masked = keys => keys && (keys.length ? keys.map(key => `${key}=${MASK}`) : MASK);
+  return Object.fromEntries(fields.map(field =>
+    [field.name, valueOf(field, typedOf(field, masked(secrets[field.name]) ?? settings[field.name]))]));
 }
 
-function changeOf(command, field, old, value) {
-  if (JSON.stringify(old) === JSON.stringify(value)) return {};
-  if (command === 'quota set' && field.name === 'pool') return poolLimits(old, value);
-  if (value === undefined) return cleared(command, field);
-  if (command !== 'vm set' || !(field.name in MERGED_LISTS)) return { [field.name]: value };
-  if (old?.some(item => !value.includes(item))) return { [field.name]: value, ...cleared(command, field) };
-  const added = value.filter(item => !old?.includes(item));
-  return added.length ? { [field.name]: added } : {};
+/** Returns the parameters that take a field from `old` to `value`, or undefined if it cannot be emptied by itself. */
+function changeOf(field, old, value) {
+  const { remove, reset } = field.edit;
+  if (!remove) return value === undefined ? reset : { [field.name]: value };
+  const keys = changedKeys(field, old, value);
+  const removed = keys.filter(key => !withKeys(field, value, [key]).length);
+  const out = { [field.name]: withKeys(field, value, keys) };
+  (out[remove.parameter] ??= []).push(...removed.map(key => key + (remove.suffix ?? '')));
+  return Object.fromEntries(Object.entries(out).filter(([, items]) => items.length));
 }
 
-/** `options` are those of openForm(), with one target. `show` is the command that returns the object. */
-export async function openEditForm(command, { show, without = [], ...options }) {
-  const [target] = options.targets;
-  const load = () => read(show, target).catch(failure => void notifyFailed(failure, commandLine(show, target)));
+/** Returns the parameters to send, and the first field whose input cannot be saved, with the reason. */
+function planOf(fields, stored, typed) {
+  const valueIn = field => valueOf(field, typed[field.name]);
+  const changed = fields.filter(field => !isSame(stored[field.name], valueIn(field)));
+  const linked = fields.filter(field => valueIn(field) && changed.some(one => one.edit.with?.includes(field.name)));
+  const changeIn = field => changeOf(field, stored[field.name], valueIn(field));
+  const values = Object.assign({}, ...[...changed, ...linked].map(changeIn));
+  const replaced = fields.filter(({ name }) => name in values).flatMap(({ edit }) => [edit.with, edit.excludes]).flat();
+  const isReplaced = ({ name, edit }) => !edit.required && replaced.includes(name);
+  const hidden = fields.find(field => isMasked(values[field.name]));
+  const emptied = changed.find(field => !changeIn(field) && !isReplaced(field));
+  const cause = hidden && changed.find(one => one.edit.with?.includes(hidden.name));
+  const reason = cause ? `Enter this again, or empty it, because "${labelOf(cause)}" changes.`
+    : hidden ? 'Enter the whole value in place of the dots.'
+      : emptied?.isSwitch ? 'Tick this, or fill in what replaces it.' : 'This cannot be left empty.';
+  return { values, refused: hidden ?? emptied, reason };
+}
+
+/** Applies the user's change from `base` to `mine` to the other person's value. The user's wins where both differ. */
+function merged(field, base, mine, theirs) {
+  if (isSame(base, mine)) return theirs;
+  if (!field.repeated || field.isFile || isSame(base, theirs)) return mine;
+  const keys = changedKeys(field, base, mine);
+  return [...(theirs ?? []).filter(item => !keys.includes(keyOf(field, item))), ...withKeys(field, mine, keys)];
+}
+
+/** Describes how the other person has changed a field. `kept` is its value after the merge. */
+function differenceOf(field, base, theirs, kept) {
+  const text = value => field.isSwitch ? value ? 'on' : 'off' : typedOf(field, value) || placeholderOf(field);
+  const line = ([before, after, now]) => h('p',
+    !before ? `added ${after}` : !after ? `removed ${before}` : `from ${before} to ${after}`,
+    after !== now && h('b', '; your input replaces this'));
+  const keys = field.repeated && !field.isFile ? changedKeys(field, base, theirs) : [];
+  const parts = keys.map(key => [base, theirs, kept].map(items => typedOf(field, withKeys(field, items, [key]))));
+  if (!parts.length) parts.push([base, theirs, kept].map(text));
+  return h('div', h('dt', labelOf(field)), h('dd', parts.map(line)));
+}
+
+/** Shows what an empty field means. */
+const placeholderOf = ({ name, edit }) => edit.reset?.[name] ?? '';
+
+/**
+ * `options` are those of openForm(), with at most one target. `show` is the command that returns the object, and `pick`
+ * finds its `settings`, `secret_settings` and `revision` in the result.
+ */
+export async function openEditForm(command, { show, pick = result => result, without = [], ...options }) {
+  const declared = commands.get(command).fields;
+  const target = Object.fromEntries(Object.entries(options.targets?.[0] ?? {})
+    .filter(([name]) => commands.get(show).fields.some(field => field.name === name)));
+  const load = () => read(show, target).then(pick)
+    .catch(failure => void notifyFailed(failure, commandLine(show, target)));
   let object = await load();
   if (!object) return;
-  const storedText = field => typedOf(field, object.settings[field.name]);
-  const changeIn = (field, typed) =>
-    changeOf(command, field, valueOf(field, storedText(field)), valueOf(field, typed[field.name]));
+  let stored = valuesIn(declared, object);
+  let differences = [];
 
-  function changes(fields, typed) {
-    const linked = fields.filter(field => REPLACED_TOGETHER[command]?.includes(field.name));
-    const together = linked.some(field => (typed[field.name] ?? '') !== (storedText(field) ?? '')) ? linked : [];
-    return Object.assign({}, ...fields.map(field => changeIn(field, typed)),
-      ...together.filter(field => typed[field.name]?.trim())
-        .map(field => ({ [field.name]: valueOf(field, typed[field.name]) })));
-  }
-
-  async function reload(fields, typed, onReloaded) {
-    const unchanged = fields.filter(field => !Object.keys(changeIn(field, typed)).length);
+  async function merge(fields, typed) {
     object = await load() ?? object;
-    for (const field of unchanged) typed[field.name] = storedText(field);
-    onReloaded();
-    redraw();
+    const [base, theirs] = [stored, stored = valuesIn(declared, object)];
+    const mine = Object.fromEntries(fields.map(field => [field.name, valueOf(field, typed[field.name])]));
+    const changed = fields.filter(({ name }) => !isSame(base[name], theirs[name]));
+    for (const field of changed) {
+      typed[field.name] = typedOf(field, merged(field, base[field.name], mine[field.name], theirs[field.name]));
+    }
+    for (const field of fields.filter(({ name }) => !isSame(base[name], mine[name]))) onInput(field, typed);
+    differences = changed.map(field =>
+      differenceOf(field, base[field.name], theirs[field.name], valueOf(field, typed[field.name])));
   }
 
-  const undoFlags = fieldsOf(command).flatMap(field => [undoSwitchOf(command, field), `no_${field.name}`]);
+  const undoing = declared.flatMap(({ name, edit }) =>
+    [...Object.keys(edit.reset ?? {}), edit.remove?.parameter].filter(other => other !== name));
   openForm(command, {
     ...options,
-    values: object.settings,
-    without: [...without, ...undoFlags.filter(name => name !== 'no_preempt')],
+    values: Object.fromEntries(Object.entries(stored).filter(([, value]) => value !== undefined)),
+    without: [...without, ...undoing, 'timeout'],
     editor: {
       revision: () => object.revision,
-      // Shows what an empty field means.
-      placeholder: field => field.repeated || undoSwitchOf(command, field) ? ''
-        : emptyValueOf(command, field) ?? storedText(field) ?? '',
-      changes,
-      conflictView: (fields, typed, onReloaded) => h('div.notice.warn', { role: 'alert' },
+      viewOf: (field, typed) => ({
+        placeholder: placeholderOf(field),
+        isOptional: Boolean(field.edit.reset) || stored[field.name] === undefined,
+        oninput: () => onInput(field, typed),
+      }),
+      changes: (fields, typed) => planOf(fields, stored, typed).values,
+      refusal(fields, typed) {
+        const { refused, reason } = planOf(fields, stored, typed);
+        const error = { code: 'invalid_argument', message: reason };
+        return refused && Object.assign(new Failure({ op: 'fail', error }), { field: refused.name });
+      },
+      changed: (fields, typed) => fields.filter(one => !isSame(stored[one.name], valueOf(one, typed[one.name]))),
+      merge,
+      conflictView: () => h('div.notice.warn', { role: 'alert' },
         h('h3', 'Somebody else has changed these settings in the meantime. Nothing was saved.'),
-        h('p.help', 'Load their changes, check the form, and save again. Your own input is kept.',
-          h('button.small', { type: 'button', onclick: () => reload(fields, typed, onReloaded) }, 'Load changes'))),
+        differences.length > 0 && h('dl.reasons', differences),
+        h('p', differences.length ? 'The form now has their changes and yours. Check it, and save again.'
+          : 'Their change does not show in this form. Your input is kept; save again.')),
     },
   });
+}
+
+/** Empties the fields that exclude the one that the user has filled in. */
+function onInput(field, typed) {
+  if (valueOf(field, typed[field.name])) for (const name of field.edit.excludes ?? []) typed[name] = undefined;
 }

@@ -34,6 +34,7 @@ const BACKGROUND_COMMANDS = ['policy run'];
  * @property {string[]} [first]    the fields to show first; the others are in groups, or under "More"
  * @property {Object<string, string[]>} [groups]  replaces the groups that the flags declare
  * @property {string[]} [without]  the fields to omit
+ * @property {Object<string, string>} [labels]  replace the labels that follow from the fields' names
  * @property {(values: object) => any} [preview]  renders a preview of the command's effect
  * @property {(result: any, values: object) => any} [dryRun]  renders the result of a dry run, made while the user types
  * @property {object} [editor]     makes the form edit an object; see edit_form.js
@@ -47,7 +48,7 @@ export function openForm(name, options = {}) {
   const values = { ...!options.editor && defaultTenantFor(command), ...options.values };
   const omitted = [...without, ...command.task ? ['wait', 'no_wait'] : []];
   const fields = command.fields.filter(field => !targets.some(target => field.name in target) &&
-    !omitted.includes(field.name));
+    !omitted.includes(field.name)).map(field => ({ ...field, label: options.labels?.[field.name] }));
   const first = options.first ? named(fields, options.first)
     : fields.filter((field, i) => !field.isAdvanced && i < FIRST_MAX || field.name in values);
   const form = {
@@ -99,7 +100,8 @@ const requestsOf = form => form.targets.map(target => ({ ...target, ...valuesOf(
 
 /** Returns the field that a failure is about, if any, and opens its group. */
 function locate(form, failure) {
-  const field = fieldOfFailure(failure, form.fields, valuesOf(form));
+  const changed = form.editor?.changed(form.fields, form.typed);
+  const field = named(form.fields, [failure.field])[0] ?? fieldOfFailure(failure, form.fields, valuesOf(form), changed);
   for (const group of form.groups) group.isOpen ||= group.fields.includes(field);
   return field;
 }
@@ -108,7 +110,7 @@ function locate(form, failure) {
 function watchInput(form) {
   const requests = requestsOf(form);
   const [values] = requests;
-  const request = JSON.stringify(values);
+  const request = JSON.stringify([values, form.editor && form.typed]);
   if (request === form.trial.request) return;
   if (!form.failure?.hasOtherRevision && !form.failure?.mayHaveHappened) form.failure = form.failedField = null;
   clearTimeout(form.trial.timer);
@@ -116,7 +118,7 @@ function watchInput(form) {
   const isHarmful = hasDryRun && declaredHarm(name, values);
   const hasInput = isHarmful ? Object.keys(values).length > 0 || fields.every(field => field.flag)
     : Object.keys(valuesOf(form)).length > 0;
-  const isTried = Boolean(form.dryRun || isHarmful) && hasInput &&
+  const isTried = Boolean(form.dryRun || isHarmful) && hasInput && !form.editor?.refusal(form.fields, form.typed) &&
     form.fields.every(field => !field.required || field.name in values);
   const delayMs = form.trial.request ? DRY_RUN_DELAY_MS : 0;
   // The previous result stays until the next one arrives, so that the form does not flicker.
@@ -145,6 +147,8 @@ async function submit(form) {
   const requests = requestsOf(form);
   const line = commandLines(command.name, requests);
   try {
+    const refusal = form.editor?.refusal(form.fields, form.typed);
+    if (refusal) throw refusal;
     const onTask = task => {
       form.task = task;
       redraw();
@@ -160,6 +164,7 @@ async function submit(form) {
       else notifyDone('Done', line);
     }
   } catch (failure) {
+    if (failure.hasOtherRevision) await form.editor.merge(form.fields, form.typed);
     Object.assign(form, { failure, failedField: locate(form, failure) });
     if (form.isClosed) notifyFailed(failure, line);
   }
@@ -187,18 +192,17 @@ function formView(form) {
   const isGuarded = harm?.kind === 'destroys' || Boolean(harm?.asks);
   const view = field => fieldView(field, typed, {
     autofocus: field === focused,
-    placeholder: form.editor?.placeholder(field),
+    ...form.editor?.viewOf(field, typed),
     failure: field === failedField ? failure : field === trial.field ? trial.failure : null,
   });
   const isReady = !form.busy && !outage() && (!word || form.confirmed.trim() === word) &&
     !(isGuarded && trial.isPending) &&
-    (!form.editor || Object.keys(valuesOf(form)).length > 0);
+    (!form.editor || form.editor.changed(form.fields, typed).length > 0);
   const onsubmit = event => {
     event.preventDefault();
     if (isReady) submit(form);
   };
   const preview = !failure && form.preview?.(requests[0]);
-  const forgetFailure = () => { form.failure = null; };
   return h('form', { onsubmit, mount: () => trackClosing(form) },
     h('div.dialog-body', { tabindex: -1 }, form.busy && form.task ? followerView(form.task) : [
       h('p.muted', form.text ?? `${capitalize(command.summary)}.`),
@@ -210,7 +214,7 @@ function formView(form) {
       first.length > 0 && preview,
       failure && form.task && stepsView(form.task),
       failure && !failedField && h('div.outcome', { key: failure, mount: reveal }, failure.hasOtherRevision
-        ? form.editor.conflictView(form.fields, typed, forgetFailure) : errorNotice(failure)),
+        ? form.editor.conflictView() : errorNotice(failure)),
       form.result && h('div.outcome', { key: form.result, mount: reveal }, resultView(form.result)),
     ]),
     h('footer',
@@ -239,7 +243,6 @@ export function groupView(group, typed, view) {
   return h('div', { key: group.title },
     h('button.plain', {
       type: 'button',
-      'aria-label': group.title,
       'aria-expanded': Boolean(group.isOpen),
       onclick: () => Object.assign(group, { isOpen: !group.isOpen, wasClicked: true }),
     }, icon(group.isOpen ? 'down' : 'right'), h('b', group.title),

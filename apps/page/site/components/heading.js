@@ -16,7 +16,8 @@ function verdict(issues, allWell) {
   const urgent = issues.filter(({ state }) => !['info', 'silenced'].includes(state));
   if (!urgent.length) return badge('good', 'check', allWell);
   const tone = urgent.some(({ state }) => isError(state)) ? 'bad' : 'warn';
-  return badge(tone, 'warning', `${plural(urgent.length, 'issue needs', 'issues need')} attention`);
+  const total = urgent.reduce((sum, { count = 1 }) => sum + count, 0);
+  return badge(tone, 'warning', `${plural(total, 'issue needs', 'issues need')} attention`);
 }
 
 /** `issues` is null while they are loading. `allWell` is the heading if there are none. */

@@ -65,6 +65,7 @@ function fieldOf(member) {
     group,
     defaultValue: member['x-default'] ?? '',
     choices: choices ?? items?.enum,
+    edit: member['x-edit'] ?? {},  // see components/edit_form.js
     required,
     repeated: type === 'array',
     isSwitch: type === 'boolean',

@@ -22,9 +22,9 @@ export const displayTerm = term => TERMS.get(term) ?? term;
 const SPELLING = {
   vcpus: 'vCPUs', cpu: 'CPU', vm: 'VM', vms: 'VMs', ip: 'IP', ssh: 'SSH', id: 'ID', url: 'URL', dns: 'DNS', nat: 'NAT',
   mac: 'MAC', tpm: 'TPM', os: 'OS', ttl: 'TTL', uuid: 'UUID', iops: 'IOPS', cdrom: 'CD drive', dhcp: 'DHCP',
-  vlan: 'VLAN', smtp: 'SMTP', ca: 'CA', dir: 'Directory', env: 'Environment',
+  vlan: 'VLAN', smtp: 'SMTP', ca: 'CA', dir: 'Directory', env: 'Environment', cli: 'CLI', tls: 'TLS',
 };
 
 /** Returns the label of a command's parameter: "SSH key" for ssh_key. */
-export const parameterLabel = name =>
-  name.split('_').map((word, i) => SPELLING[word] ?? (i ? word : capitalize(word))).join(' ');
+export const parameterLabel = name => name.replace(/(?<=secret)_file$/, '').split('_')
+  .map((word, i) => SPELLING[word] ?? (i ? word : capitalize(word))).join(' ');

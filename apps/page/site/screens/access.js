@@ -108,10 +108,12 @@ const quotas = () => listCard({
 function singleSignOn() {
   const { value: sso, failure } = cachedQuery('sso show');
   if (failure && failure.code !== 'not_found') return card('Single sign-on', null, errorNotice(failure));
-  const values = sso ? { ...sso, session: sso.session_seconds, allow_tokens: sso.allow_tokens ? 'on' : 'off' } : {};
+  const first = ['issuer', 'client_id', 'groups_claim', 'secret_file'];
+  const pick = shown => ({ ...shown, revision: shown.revision || null });  // there is none below feature level 6
   const menu = changeMenu('Change', [
-    action(sso ? 'Change the provider' : 'Set up a provider', 'sso set', CLUSTER_ADMIN,
-      { button: 'Save', values, first: ['issuer', 'client_id', 'groups_claim', 'secret_file'] }),
+    sso ? action('Change the provider', 'sso set', CLUSTER_ADMIN, { first, show: 'sso show', pick })
+      : action('Set up a provider', 'sso set', CLUSTER_ADMIN,
+        { first, button: 'Save', without: ['no_secret_file', 'no_cli_client_id', 'no_ca_file'] }),
     sso && action('Turn single sign-on off', 'sso delete', CLUSTER_ADMIN, { button: 'Turn off' }),
   ]);
   return (sso || failure) && card('Single sign-on', menu, !sso ? emptyNote('Not set up. Users sign in with tokens.')

@@ -36,6 +36,14 @@ const POLICY_FORM = {
 /** Only an admin of all tenants may choose a backup target. */
 const deniedFields = () => hasRole('admin', '*') ? [] : ['to', 'secrets', 'init', 'cluster_state',
   ...POLICY_FORM.groups.Standby];
+const BACKUP_FIELDS = ['to', 'init', 'limit_upload', 'cluster_state', 'unattached_disks', 'local_target'];
+const SNAPSHOT_OMITS = [...BACKUP_FIELDS, ...POLICY_FORM.groups.Standby, 'secrets', 'check_share', 'test', 'expect'];
+const POWER_OMITS = [...SNAPSHOT_OMITS, 'keep', 'every', 'time_limit', 'freeze_timeout'];
+/** The fields that do not apply, by what the policy does. */
+const OMITTED_FIELDS = {
+  backup: POLICY_FORM.groups.Standby, follow: BACKUP_FIELDS, snapshot: SNAPSHOT_OMITS, start: POWER_OMITS,
+  stop: POWER_OMITS,
+};
 const NO_POLICY = { state: 'unprotected', name: 'No VM is backed up', text: 'an admin can set up backups' };
 
 export function backupsScreen() {
@@ -104,15 +112,18 @@ function policyStatus(policy) {
   ];
 }
 
-function policyActions({ name, tenant, paused }) {
+function policyActions({ name, tenant, paused, do: what }) {
   const item = (title, command, options = {}, flags = {}) =>
     action(title, command, ['admin', tenant],
       { of: name, targets: [{ name, tenant, ...flags }], without: ['tenant'], ...options });
   const toggle = paused ? 'resume' : 'pause';
   return [
     item('Run now', 'policy run'),
-    item('Edit', 'policy set',
-      { ...POLICY_FORM, show: 'policy show', without: ['tenant', 'pause', 'resume', ...deniedFields()] }),
+    item('Edit', 'policy set', {
+      ...POLICY_FORM,
+      show: 'policy show',
+      without: ['tenant', 'pause', 'resume', ...deniedFields(), ...OMITTED_FIELDS[what]],
+    }),
     item(paused ? 'Resume' : 'Pause', 'policy set', { first: [] }, { [toggle]: true }),
     item('Delete', 'policy delete'),
   ];

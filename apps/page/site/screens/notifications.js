@@ -13,11 +13,15 @@ import { duration } from '../lib/format.js';
 import { h } from '../lib/view.js';
 
 const FILTERS = ['severity', 'kind', 'tenant'];
-/** The fields that apply to each type of target. */
-const TARGET_FIELDS = {
-  'Send to a webhook': ['webhook', 'format', 'secret_file'],
-  'Send by mail': ['smtp', 'to', 'from', 'user', 'secret_file'],
-  'Send a heartbeat': ['heartbeat', 'every'],
+/** For each type of target: the action that adds one, and the fields that do not apply to all types. */
+const TYPES = {
+  webhook: { title: 'Send to a webhook', own: ['webhook', 'format', 'secret_file'] },
+  smtp: {
+    title: 'Send by mail',
+    own: ['smtp', 'to', 'from', 'tls', 'user', 'secret_file'],
+    labels: { smtp: 'Mail server', secret_file: 'Password' },
+  },
+  heartbeat: { title: 'Send a heartbeat', own: ['heartbeat', 'every'] },
 };
 const NO_TARGET = { state: 'unprotected', name: 'no target', text: 'nobody is told when a node, VM or backup fails' };
 const UNREADABLE = { state: 'unknown', name: 'targets', text: 'cannot be checked' };
@@ -43,22 +47,23 @@ export function notificationsScreen() {
         columns: { Target: nameCell, Destination: destination, Sends: filterCell, Status: deliveryStatus },
         nameOf: target => target.name,
         actions: targetActions,
-        add: Object.keys(TARGET_FIELDS).map(addAction),
+        add: Object.entries(TYPES).map(([type, { title }]) =>
+          action(title, 'notify create', CLUSTER_ADMIN, { ...formOf(type), button: 'Add' })),
         empty: 'There are no targets. Add a webhook or a mail address.',
       }, entry, list => list.targets),
     ],
   };
 }
 
-function addAction(title) {
-  const own = TARGET_FIELDS[title];
-  const others = Object.values(TARGET_FIELDS).flat().filter(name => !own.includes(name));
-  return action(title, 'notify create', CLUSTER_ADMIN, {
-    button: 'Add',
+function formOf(type) {
+  const { own, labels } = TYPES[type];
+  const others = Object.values(TYPES).flatMap(one => one.own).filter(name => !own.includes(name));
+  return {
+    labels,
     first: ['name', ...own],
-    groups: { 'What to send': FILTERS },
-    without: [...others, ...own.includes('heartbeat') ? FILTERS : []],
-  });
+    groups: { 'What to send': FILTERS, 'Your own CA': ['ca_file'] },
+    without: [...others, ...type === 'heartbeat' ? FILTERS : []],
+  };
 }
 
 const nameCell = ({ name, type, format }) => withNote(h('b', name), type === 'webhook' ? `webhook, ${format}` : type);
@@ -78,7 +83,14 @@ function deliveryStatus({ delivered_ms, failure, backlog, dropped }) {
   return withNote(state, [failure, ...counts].filter(Boolean).join('; '));
 }
 
-const targetActions = ({ name }) => [
+const targetActions = ({ name, type }) => [
+  action('Edit', 'notify set', CLUSTER_ADMIN, {
+    ...formOf(type),
+    of: name,
+    targets: [{ name }],
+    show: 'notify list',
+    pick: ({ targets }) => targets.find(target => target.name === name),
+  }),
   action('Send a test message', 'notify test', CLUSTER_ADMIN,
     { of: name, targets: [{ name }], done: (_, line) => notifyDone(`${name}: the test message was accepted`, line) }),
   action('Delete', 'notify delete', CLUSTER_ADMIN, { of: name, targets: [{ name }] }),

@@ -26,7 +26,8 @@ const isAddress = text => /^[\d.]+$|:/.test(text) && /[.:]/.test(text);
 function requestOf({ from, to, port = '' }) {
   const vm = isAddress(from) ? to : from;
   const tenant = vm.includes('/') ? {} : homeTenant('viewer');
-  if (isAddress(from)) return { name: to, ...tenant, reach: `:${port}`, from_address: from };
+  const inbound = port ? `:${port}` : to.split('/').at(-1);
+  if (isAddress(from)) return { name: to, ...tenant, reach: inbound, from_address: from };
   return { name: from, ...tenant, reach: port ? `${to.includes(':') ? `[${to}]` : to}:${port}` : to };
 }
 

@@ -145,7 +145,7 @@ function page(form, fields, groups, hasQemu) {
       takesLogin(state) && loginInputs(form),
       hasQemu && networkInput(form),
       textInput(form, 'tenant', 'Tenant', { placeholder: 'default', suggestions: [...new Set(tenants())] }),
-      textInput(form, 'label', 'Labels', { placeholder: 'env=prod team=web' }),
+      textInput(form, 'label', 'Labels', { placeholder: 'env=prod, team=web' }),
       otherSettings(form, groups),
     ],
     button: 'Create',

@@ -14,7 +14,7 @@ import { listed, tenants } from '../data/choices.js';
 import { fullName } from '../data/cluster.js';
 import { allMatches } from '../data/vm_search.js';
 import { nameFrom, plural, shortList } from '../lib/format.js';
-import { split } from '../lib/shell.js';
+import { splitList } from '../lib/shell.js';
 import { h } from '../lib/view.js';
 import { knownTargets, targetInputs, targetSecrets, targetUrl } from './backup_target.js';
 
@@ -150,7 +150,7 @@ function schedulePage(form) {
   const { name, tenant, selection, at } = state;
   const vms = allMatches('has:disk', 'name,tenant,labels', { isCostly: true })
     ?.filter(vm => ['*', vm.tenant].includes(tenant));
-  const chosen = selection === 'all' ? [] : split(state[selection]);
+  const chosen = selection === 'all' ? [] : splitList(state[selection]);
   const matches = vms?.filter(vm =>
     selection === 'vm' ? chosen.includes(vm.name) : chosen.every(one => hasLabel(vm, one)));
   const { on, every_minutes } = SCHEDULES[state.schedule];
