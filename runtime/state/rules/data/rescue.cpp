@@ -20,6 +20,7 @@
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/rescue_rank.hpp"
 #include "runtime/state/rules/data/survey.hpp"
 
 namespace blixard::state {
@@ -50,15 +51,14 @@ rescue_plan rescue_from(const pb::Node& node, const pb::Vm& vm, rescue_for purpo
   return out;
 }
 
-/// Higher is better.
-auto rescue_rank(const inventory& in, const pb::Vm& vm, const rescue_plan& p) {
-  return std::tuple{std::ranges::count(p.lost, 0) == 0,
-                    -std::ssize(p.lost),
-                    p.is_older ? replica_on(vm, p.node)->stamp() : UINT64_MAX,
-                    !p.is_shortened,
-                    p.unmounted == nullptr,
-                    usability_of(in, vm, p.node) == pb::Disk::USABLE,
-                    p.node.value() == vm.node()};
+rescue_rank rank_of_rescue(const inventory& in, const pb::Vm& vm, const rescue_plan& p) {
+  return {.has_system_disk = !std::ranges::contains(p.lost, 0),
+          .disks = vm.disks_size() - std::ssize(p.lost),
+          .stamp = p.is_older ? replica_on(vm, p.node)->stamp() : rescue_rank::in_sync,
+          .is_full_length = !p.is_shortened,
+          .is_mounted = p.unmounted == nullptr,
+          .is_usable = usability_of(in, vm, p.node) == pb::Disk::USABLE,
+          .is_vms_node = p.node.value() == vm.node()};
 }
 
 /// A replica stays only if it cannot have anything that the chosen one lacks, or if the files are
@@ -191,7 +191,8 @@ rescue_plan plan_rescue(const inventory& in, const pb::Vm& vm, rescue_for purpos
     if (std::ssize(one.lost) == vm.disks_size() ||
         (!one.lost.empty() && injected(replication_bug::healthy_disks_reset)))
       continue;
-    if (!best.node || rescue_rank(in, vm, one) > rescue_rank(in, vm, best)) best = std::move(one);
+    if (!best.node || rank_of_rescue(in, vm, one) > rank_of_rescue(in, vm, best))
+      best = std::move(one);
   }
   best.skips_unseen = has_unseen && is_newest_replica_unknown(vm);
   return best;
