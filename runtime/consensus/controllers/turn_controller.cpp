@@ -9,6 +9,7 @@
 #include "messages/domain/rebuild_turns.hpp"
 #include "messages/limits.hpp"
 #include "runtime/consensus/controllers/stamped.hpp"
+#include "runtime/consensus/controllers/turn_rank.hpp"
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/rules/data/detached_replicas.hpp"
 #include "runtime/state/rules/data/trash.hpp"
@@ -34,22 +35,19 @@ struct turn_controller::candidate {
   bool is_for_migration = false;  // may exceed the limit by one, so that no drain waits for hours
   bool can_run = false;
   bool is_stalled = false;
-  bool has_used_turn = false;  // without progress, so another stalled copy may try
+  bool has_used_turn = false;
 
-  /// Lower is more urgent. A small disk, such as that of a new VM, does not wait for a large one,
-  /// unless that is an idle disk, whose comparison would start over.
-  [[nodiscard]] auto rank() const {
-    const bool is_large =
-        replica.turn().bytes() > 1024 * limits::MiB && (!is_idle || waits_for_turn(replica));
-    return std::tuple{is_stalled || replica.failing_ms() != 0,
-                      has_used_turn,
-                      !place.deleted().empty(),
-                      usable,
-                      is_large,
-                      waits_for_turn(replica),
-                      ~priority,
-                      is_idle,
-                      replica.since_ms()};
+  [[nodiscard]] turn_rank rank() const {
+    const bool is_waiting = waits_for_turn(replica);
+    return {.is_troubled = is_stalled || replica.failing_ms() != 0,
+            .has_used_turn = has_used_turn,
+            .is_in_trash = !place.deleted().empty(),
+            .usable_replicas = usable,
+            .is_large = replica.turn().bytes() > 1024 * limits::MiB && (!is_idle || is_waiting),
+            .is_waiting = is_waiting,
+            .negated_priority = -std::int64_t{priority},
+            .is_idle = is_idle,
+            .since_ms = replica.since_ms()};
   }
 };
 
