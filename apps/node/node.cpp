@@ -551,6 +551,7 @@ int node::wait_for_stop() {
     options.stop_fd = signals_.fd();  // a signal also stops the shell
     const int code = shell::run_shell(port, options);
     if (signals_.stop_requested()) return 0;
+    tell_of_running_vms(config_.data_dir, *status_page_);
     signals_.request_stop();
     return code;
   }

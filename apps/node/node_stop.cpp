@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <atomic>
 #include <csignal>
+#include <cstdio>
 #include <thread>
 #include <utility>
 
@@ -149,6 +150,17 @@ std::function<bool()> watch_handover(const status_page& status) {
     if (now.role == status_role::leader) own_last = now.last;
     return now.cluster_size > 1 && own_last && now.commit <= own_last;
   };
+}
+
+void tell_of_running_vms(const std::string& data_dir, const status_page& status) {
+  const auto count = vm::live_vm_directories(data_dir).size();
+  if (count == 0) return;
+  std::fprintf(stderr,
+               "%zu %s running on this host%s. To stop %s, start the node again and run "
+               "`vm stop NAME`.\n",
+               count, count == 1 ? "VM keeps" : "VMs keep",
+               status.raft().cluster_size > 1 ? " until the node's lease ends" : "",
+               count == 1 ? "it" : "one");
 }
 
 void prepare_vms_for_stop(const stopping_node& node) {

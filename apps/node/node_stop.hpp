@@ -36,6 +36,9 @@ void set_lease_path(const std::string& path);
 /// is no longer a member. May be called from any thread.
 void abandon_vms();
 
+/// Tells a user who has left the node's shell that the VMs on this host do not end with it.
+void tell_of_running_vms(const std::string& data_dir, const status_page& status);
+
 /// Prepares the VMs for the node's exit, and returns when that is done. The actors must still be
 /// running.
 void prepare_vms_for_stop(const stopping_node& node);

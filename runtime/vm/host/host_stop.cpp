@@ -37,14 +37,21 @@ bool has_live_vms(const std::string& directory) {
 
 }  // namespace
 
-std::chrono::milliseconds longest_stop_timeout(const std::string& data_dir) {
-  std::chrono::milliseconds longest{0};
+std::vector<std::filesystem::path> live_vm_directories(const std::string& data_dir) {
+  std::vector<std::filesystem::path> out;
   std::error_code failed;
   for (std::filesystem::directory_iterator vm{data_dir + "/vms", failed}, end; !failed && vm != end;
        vm.increment(failed))
     if (const auto state = decode_state(read_file(vm->path() / name_of::state).value_or(""));
         state && state->phase != guard_phase::exited)
-      longest = std::max(longest, time_to_stop(vm->path()));
+      out.push_back(vm->path());
+  return out;
+}
+
+std::chrono::milliseconds longest_stop_timeout(const std::string& data_dir) {
+  std::chrono::milliseconds longest{0};
+  for (const auto& vm : live_vm_directories(data_dir))
+    longest = std::max(longest, time_to_stop(vm));
   return longest;
 }
 

@@ -7,12 +7,16 @@
 #pragma once
 
 #include <chrono>
+#include <filesystem>
 #include <string>
 #include <vector>
 
 #include "messages/unique_fd.hpp"
 
 namespace blixard::vm {
+
+/// Returns the directories of the VMs in this data directory whose guards have not exited.
+[[nodiscard]] std::vector<std::filesystem::path> live_vm_directories(const std::string& data_dir);
 
 /// Returns the longest stop timeout among the live VMs in this data directory.
 [[nodiscard]] std::chrono::milliseconds longest_stop_timeout(const std::string& data_dir);

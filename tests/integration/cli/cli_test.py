@@ -497,6 +497,15 @@ class Script(WithNode):
         self.assertEqual([line["op"] for line in lines[1:]], ["ok", "ok", "ok", "fail"])
         self.assertEqual(lines[2]["result"]["value"], "v")
 
+    def test_leaving_node_repl_says_that_its_vm_keeps_running(self):
+        with tempfile.TemporaryDirectory() as d:
+            node = ("node", "--id", "1", "--data-dir", os.path.join(d, "data"), "--bind", "127.0.0.1:0",
+                    "--metrics", "127.0.0.1:0", "--bootstrap", "--backend", "process", "--repl")
+            left = run(*node, stdin="vm create web --memory 16M --command 'sleep 120' --wait\n")[2]
+            stopped = run(*node, stdin="vm stop web --force --wait\n")[2]
+        self.assertIn("1 VM keeps running on this host. To stop it,", left)
+        self.assertNotIn("running on this host", stopped)
+
     def test_an_unreachable_node_exits_5(self):
         self.assertEqual(run("repl", "--connect", f"127.0.0.1:{free_port()}", stdin="kv list\n")[0], 5)
 
