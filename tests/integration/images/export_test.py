@@ -87,7 +87,8 @@ class Export(Case):
         (self.out / "pc.tpm").unlink()
 
         exported = self.ok("vm", "export", "pc", self.out)
-        self.assertEqual([item for item in exported["lost"] if item.startswith("--")], ["--replicas", "--iops"])
+        self.assertEqual([item for item in exported["lost"] if item.startswith("the setting")],
+                         ["the setting 'replicas'", "the setting 'iops'"])
         self.assertEqual({file.stat().st_mode & 0o777 for file in self.out.iterdir()}, {0o600})
         self.assertEqual((self.out / "pc.seed.iso").read_bytes(),
                          (self.nodes[0].data / f"vms/{before['id']}/seed.iso").read_bytes())
@@ -142,14 +143,14 @@ class Export(Case):
         self.ok("vm", "create", "shop/pc", "--image", "counter", "--tpm", "--memory", "32M", "--wait")
         self.first_count(lambda: "\n".join(self.ok("vm", "logs", "shop/pc")["lines"]) + "\n")
         self.addCleanup(os.umask, os.umask(0o077))
-        self.assertIn("memory", str(self.ok("vm", "export", "shop/pc", self.directory / "running")["lost"]))
-        self.assertEqual((self.directory / "running").stat().st_mode & 0o777, 0o711)
+        self.assertIn("memory", str(self.ok("vm", "export", "shop/pc", self.directory / "new/running")["lost"]))
+        self.assertEqual((self.directory / "new/running").stat().st_mode & 0o777, 0o711)
         os.umask(0o022)
         self.ok("vm", "suspend", "shop/pc")
         exported = self.ok("vm", "export", "shop/pc", self.out)
         self.assertIn("memory", str(exported["lost"]))
         self.assertEqual(self.count_in_libvirt(exported), 2)
-        self.ok("backup", "restore", self.directory / "running/pc.qcow2", "copy")
+        self.ok("backup", "restore", self.directory / "new/running/pc.qcow2", "copy")
 
 
 if __name__ == "__main__":

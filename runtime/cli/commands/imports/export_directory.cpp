@@ -40,6 +40,8 @@ std::string export_directory::path_of(std::string_view suffix) const {
 build::checked export_directory::open() {
   // libvirt gives the files to QEMU's user, who must be able to reach them.
   constexpr mode_t mode = 0711;
+  std::error_code ignored;  // mkdir() then says what is wrong
+  std::filesystem::create_directories(std::filesystem::path{directory_}.parent_path(), ignored);
   is_new_ = ::mkdir(directory_.c_str(), mode) == 0;
   // The umask applies to mkdir, but not to chmod.
   if (is_new_ ? ::chmod(directory_.c_str(), mode) != 0 : errno != EEXIST) {

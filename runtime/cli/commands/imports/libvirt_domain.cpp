@@ -255,7 +255,7 @@ std::vector<std::string> lost_in_libvirt(const pb::Vm& vm) {
     if (const auto key = setting.api_name();
         !is_in_domain(setting) && !setting.flag.starts_with("--health-") &&
         model::is_set(vm.spec(), setting.path()) && values_in(has, key) != values_in(usual, key))
-      out.emplace_back(setting.flag);
+      out.push_back("the setting '" + key + "'");
   const auto& spec = vm.spec();
   if (!spec.boots_own_disk() && !spec.boots_from_cd() && spec.qemu().kernel().empty())
     out.emplace_back("the default guest, which boots if the disk has no system");
