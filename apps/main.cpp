@@ -35,6 +35,7 @@ constexpr const char* usage =
     "  init       set up this host as the first node of a cluster\n"
     "  join       add this host to a cluster with a join token\n"
     "  node       run a node\n"
+    "  status     show whether the node on this host is running and leads, even if it hangs\n"
     "  recover    create a cluster from a surviving node after a majority is lost\n"
     "  restore    create a cluster from a backup (see cluster backup)\n"
     "  guest      build the default guest, a small Linux for VMs without an image\n"
@@ -115,9 +116,9 @@ int run_cluster_command(strings args) {
   return run_ctl(args);
 }
 
-const strings programs{"init",     "join",  "node",    "repl",    "ctl",
-                       "hotpaths", "bench", "wal",     "recover", "restore",
-                       "guest",    "certs", "version", "login",   "logout"};
+const strings programs{"init",    "join",  "node",    "repl",    "ctl",   "hotpaths",
+                       "bench",   "wal",   "recover", "restore", "guest", "certs",
+                       "version", "login", "logout",  "status"};
 
 int run(const strings& args);
 
@@ -161,6 +162,7 @@ int run(const strings& args) {
   if (name == "ctl") return run_ctl(rest);
   if (name == "login") return run_login(rest);
   if (name == "logout") return run_logout(rest);
+  if (name == "status") return run_status(rest);
   if (name == "bench") return run_bench(rest);
   if (name == "wal") return run_wal(rest);
   if (name == "recover") return run_recover(rest);

@@ -39,7 +39,6 @@ namespace blixard::apps {
 namespace {
 
 constexpr const char* service_settings = "/etc/blixard/node.toml";
-constexpr const char* service_data = "/var/lib/blixard";
 constexpr const char* service_user = "blixard";
 constexpr const char* service_unit = "blixard.service";
 

@@ -20,6 +20,7 @@ namespace ctl_exit = cli::ctl_exit;
 using strings = std::vector<std::string>;
 
 inline constexpr const char* default_connect = "127.0.0.1:7001";
+inline constexpr const char* service_data = "/var/lib/blixard";  // the package's data directory
 
 /// Returns the addresses from --connect, else from BLIXARD_CONNECT, else the default. An empty
 /// --connect is an error, so that --connect "$NODES" with an unset variable cannot reach a

@@ -15,6 +15,7 @@ int run_init(const strings& args);
 int run_join(const strings& args);
 int run_recover(const strings& args);
 int run_restore(const strings& args);
+int run_status(const strings& args);
 /// `blixard guest` and `blixard certs`: executes a script installed with the program. Returns only
 /// on failure.
 int run_script(const std::string& name, const strings& args);

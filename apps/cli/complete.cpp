@@ -42,8 +42,9 @@ int run_complete(const strings& args) {
   const auto word = line.substr(line.find_last_of(' ') + 1);
   auto found = cli::complete_line(without_ctl(line));
   if (line.find(' ') == std::string::npos)
-    for (const char* program : {"init", "join", "node", "repl", "ctl", "bench", "wal", "recover",
-                                "restore", "guest", "certs", "version", "help", "login", "logout"})
+    for (const char* program :
+         {"init", "join", "node", "repl", "ctl", "bench", "wal", "recover", "restore", "guest",
+          "certs", "version", "help", "login", "logout", "status"})
       found.candidates.emplace_back(program);
   else if (line.starts_with("node ") && word.starts_with("-"))
     found = {word, flags_of_node(), cli::completes::nothing};

@@ -64,7 +64,7 @@ tl::expected<client::options, error> options_from_local_node() {
   if (file.empty()) file = "/etc/blixard/node.toml";
   if (!may_read(file)) return out;
   auto sources = system_sources();
-  sources.variables["STATE_DIRECTORY"] = "/var/lib/blixard";  // as systemd sets it
+  sources.variables["STATE_DIRECTORY"] = service_data;  // as systemd sets it
   const auto node = parse_node_config(strings{"--config", file}, sources);
   if (!node) {
     out.hint_if_unreached =

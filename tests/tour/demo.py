@@ -123,8 +123,8 @@ class Demo:
         leader = self.nodes.leader()
         self.blixard("ctl", "--connect", leader.address, "hotpaths", grep=HOT_PATHS)
         say("The leader flag is an atomic in a mapped file, so any process can read it without asking the node:")
-        flags = self.shell("for n in 1 2 3; do echo node $n is_leader $(od -An -tu8 -j64 -N8 node$n/status); done")
-        if re.findall(r"(\d) is_leader 1", flags) != [str(leader.number)]:
+        flags = self.shell(f"for n in 1 2 3; do {shlex.quote(BIN)} status node$n --json | cut -d, -f1-4; done")
+        if re.findall(r'"node":(\d),.*"is_leader":true', flags) != [str(leader.number)]:
             raise AssertionError(f"the flags do not show node {leader.number} as the leader")
 
     def run(self) -> None:

@@ -433,6 +433,16 @@ class Status(Case):
                 self.assertGreaterEqual(status_values.commit, status_values.applied)
                 self.assertGreaterEqual(status_values.applied, status["applied_index"])
                 self.assertGreaterEqual(status_values.last, status_values.commit)
+            code, out, _ = run("status", str(node.data), "--json")
+            shown = json.loads(out)
+            self.assertEqual((code, shown["pid"], shown["is_leader"], shown["leader"]),
+                             (0, node.pid, leads, status["leader"]))
+        leader = cluster.node(status["leader"])
+        leader.kill()
+        code, out, _ = run("status", str(leader.data))
+        self.assertEqual(code, 5)
+        self.assertRegex(out, r"running:? +false\nis_leader:? +false\n")
+        self.assertIn("No such file", run("status", str(self.directory / "nowhere"))[2])
 
     def test_the_status_page_is_never_torn_and_survives_a_restart(self):
         cluster = self.cluster(1)
