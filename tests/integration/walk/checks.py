@@ -239,7 +239,7 @@ def of_problems(rig, world, shown):
             may.add(("disk.redundancy_lost", name, 0))
     may |= {("disk.redundancy_lost", disk["name"], 0) for disk in detached_disks(rig) if rig.down()}
     # A restored copy joins the anti-affinity group of its original, and three members need all nodes.
-    # problems.md: "VMs would find no room if their node failed"
+    # problems.md: "VMs would fit on no other node if their node failed"
     if sum(bool(vm["placement"]["anti_affinity"]) for vm in shown.values()) >= 3:
         may.add(("cluster.no_reserve", "", 0))
     # replication.md: "A replica can become misplaced later, for example through `vm set`, a migration or a new VM."
@@ -279,7 +279,7 @@ def of_empty_cluster(rig):
     for node in rig.members():
         for directory in ("vms", "disks", "images", *(f"pools/ssd/{name}" for name in POOL_DIRECTORIES)):
             # Unlike rglob, os.walk skips a directory that the node has just deleted.
-            # verify-and-undelete.md: "A node that no longer has a replica keeps its sets even if the disk is deleted"
+            # verify-and-undelete.md: without a replica, "the node keeps its sets even if the disk is deleted"
             paths = {os.path.join(at, name) for at, _, names in os.walk(node.data / directory) for name in names
                      if not name.startswith("overwritten.")}
             if files := sorted(paths - {str(node.data / "images/owner")}):

@@ -69,7 +69,7 @@ def pool_remove(s):
     s.settle()
     is_used = any(disk["pool"] == "ssd" and disk["copies"] for disk in s.rig.read("disk", "list")["disks"])
     with contextlib.suppress(Refused):
-        # troubleshooting.md: "an available pool is neither removed nor replaced while it has disks or snapshots"
+        # troubleshooting.md: "you cannot remove or replace a pool that is available and still holds disks"
         s.attempt("pool", "remove", "ssd", must=[is_used and "pool 'ssd'"], may=["pool 'ssd'"])
         s.rig.add_pool()
 

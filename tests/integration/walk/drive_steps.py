@@ -211,7 +211,7 @@ def rot_before_copy(s):
     if s.slot in s.world.snapshots and s.vm and s.vm.state == "stopped":
         copy = restore_and_start
     else:
-        # verify-and-undelete.md: a reflinked snapshot "is checked only before a rollback or a restore"
+        # verify-and-undelete.md: a reflinked snapshot is "checked only before a rollback or a restore"
         shares = s.vm and s.rig.has_reflinks and any(
             "ssd" in (disk["pool"], *(one.get("move", {}).get("from") for one in disk["copies"]))
             for disk in s.shown()["disks"] if not disk["name"])

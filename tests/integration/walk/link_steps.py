@@ -77,7 +77,7 @@ def break_path(s):
     node = begin(s)
     other = s.random.choice(sorted(s.rig.up() - {node}))
     pairs = s.random.sample([(node, other), (other, node)], s.random.choice((1, 2)))
-    # links.md: "the other voter's path is `failing` or `mtu`, or flaps in a leader's first minute | no handover"
+    # links.md: no handover "to a voter whose own path to the cut-off node is `failing` or `mtu`", or flaps at first
     for path in s.rig.read("cluster", "network", "--faults")["paths"]:
         ends = {path["from"], path["to"]} & {node, other}
         if path["state"] in ("failing", "mtu", "flapping") and len(ends) == 1:

@@ -99,7 +99,7 @@ def not_in_trash(s):
 def undelete_to(s, slot, *flags):
     vm = s.world.trash.get(s.slot)
     lacks_disk = vm and any(s.world.detached.get(name) is not disk for name, disk in vm.attached.items())
-    # verify-and-undelete.md: "an attached disk is deleted, in use or on other nodes", "no node ... is up"
+    # verify-and-undelete.md: an attached disk "belongs to another VM, or is now on other nodes", "no node ... is up"
     s.attempt("vm", "undelete", *s.slot.words, *flags,
               must=[not_in_trash(s), vm and slot in s.world.vms and "another VM is called", lacks_disk and "had disk",
                     vm and vm.network == "lab" and not s.world.has_network and "network"],
@@ -236,7 +236,7 @@ def migrate_cold(s):
 
 @operation
 def migrate_and_abort(s):
-    # problems.md: "after an unrequested stop". Without the migration, its stop of the guest counts as one.
+    # problems.md: an outage is a stop "that nobody requested". Without the migration, its stop counts as one.
     if migrate_vm(s):
         s.world.excused.add("vm.interrupted")
     s.attempt("vm", "migrate", *s.slot.words, "--abort", may=["not migrating", "can no longer"])
@@ -344,7 +344,7 @@ def disk_create(s):
 def disk_attach(s):
     name = a_disk(s, *s.world.detached)
     is_stopped = s.vm and s.vm.state in ("new", "stopped")
-    # troubleshooting.md: "a stopped VM takes a disk only if one node has all of them in sync"
+    # troubleshooting.md: "only if one node has in-sync replicas of that disk and of all the VM's disks"
     s.attempt("disk", "attach", name, *s.slot.words, row="disk attach",
               must=[not disk_named(s, name) and "there is no disk", s.world.user_of(name) and "has disk"],
               may=[is_stopped and "has its disks on"])
@@ -581,12 +581,12 @@ def pool_remove_and_add(s):
     root = s.rig.cluster.node(node).data / "pools/ssd"
     on_node = ("--node", str(node))
     with contextlib.suppress(Refused):
-        # troubleshooting.md: "an available pool is neither removed nor replaced while it has disks or snapshots"
+        # troubleshooting.md: "you cannot remove or replace a pool that is available and still holds disks"
         s.attempt("pool", "add", "ssd", str(s.rig.directory / "ssd"), *on_node, "--replace", may=["is available, and"])
         s.rig.add_pool(*on_node)
     is_used = any(disk.get("pool") == "ssd" and disk["format"] and node in checks.in_sync(disk)
                   for disk in s.rig.read("disk", "list")["disks"] if disk.get("copies"))
-    # troubleshooting.md: "an available pool is neither removed nor replaced while it has disks or snapshots"
+    # troubleshooting.md: "you cannot remove or replace a pool that is available and still holds disks"
     s.attempt("pool", "remove", "ssd", *on_node, must=[is_used and "uses pool"],
               may=["uses pool", s.world.has_standby and "keeps copies"])
 
@@ -594,7 +594,7 @@ def pool_remove_and_add(s):
         """A snapshot of a VM that never ran can bring the image into the pool, where it stays."""
         # Unlike glob, os.walk skips a directory that the node has just deleted.
         files = [name for at, _, names in os.walk(root) if at != str(root) for name in names]
-        # verify-and-undelete.md: "They are kept for 30 days, even if their replica is removed"
+        # verify-and-undelete.md: "Sets are kept for 30 days, even if their replica is removed"
         kept = ("overwritten.", hashlib.sha256(marker_guest.image()).hexdigest())
         if root.exists() and not (files and all(name.startswith(kept) for name in files)):
             yield "a removed pool remains", f"{root} has {files}"
@@ -620,7 +620,7 @@ def kill_host(s, node):
     s.hurry_guest()
     checks.wait_until_equal(lambda: checks.of_world(s.rig, s.world))  # lagging replicas get what the model has
     forecast, before = s.rig.read("cluster", "plan", "--fail", str(node)), s.rig.vms()
-    # failover.md: "a host has a [bad link](links.md) | the real target nodes may differ"
+    # failover.md: with a bad link, "the VMs may end up on other nodes than the forecast says"
     is_exact = all(problem["kind"] != "node.link_bad" for problem in s.rig.read("problem", "list")["problems"])
     lose_memory_on(s, node, marker_guest.NO_MARKER)
     s.rig.kill_host(node)

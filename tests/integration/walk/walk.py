@@ -58,7 +58,7 @@ LEAD_UP = {name: before.split() for before, names in {
 }.items() for name in names.split()}
 # problems.md: a link counts as flapping for 10 minutes
 BAD_LINKS = {"node.link_bad", "cluster.path_bad"}
-# problems.md: "a VM has had three outages in a row", and "damage was repaired in the last day"
+# problems.md: three outages "in a row", and "damage was repaired within the last day"
 AFTERMATH = {"fail_host": {"vm.interrupted"}, "replace_host": {"vm.interrupted"}, "rot_block": {"disk.damaged"},
              "fail_drive": {"vm.interrupted", "disk.damaged"}, "fail_slow_host": {"vm.interrupted"},
              "rot_before_copy": {"disk.damaged"}, "undo_repair": {"disk.damaged"}, "break_path": BAD_LINKS,
