@@ -94,7 +94,7 @@ class WebUiTest(PageCase):
         b = self.b
         b.keys("ccache")
         b.fill("Memory", "64G")
-        b.fill("Labels", "app=shop 'note=two words'" + ENTER)
+        b.fill("Labels", "app=shop, 'note=two words'" + ENTER)
         b.sees(r"No node can take .*needs 64G memory.* Suggested fix: ", "dialog [role=alert]")
         b.fill("Memory", "512M")
         b.sees(r"^The VM would run on host-\d\.$", ".dry-run")

@@ -66,6 +66,26 @@ TEST_F(notified_cluster, a_planned_reboot_is_no_problem_until_its_time_is_over) 
   EXPECT_THAT(titles(), ElementsAre("critical: node 1 is down"));
 }
 
+TEST_F(notified_cluster, a_changed_target_gets_the_open_problems_that_it_now_wants_once) {
+  create_target("ops", "severity: SEVERITY_WARNING kinds: 'backup'");
+  f.node_down(1);
+  run_for(100);
+  EXPECT_THAT(titles(), IsEmpty());
+  const auto read = std::to_string(listed().revision());
+  const std::string all_kinds = "notify_set { name: 'ops' fields: 12 }";
+  for (int i = 0; i < 2; ++i) run_text(all_kinds);
+  run_for(100);
+  EXPECT_THAT(titles(), ElementsAre("critical: node 1 is down"));
+  EXPECT_TRUE(run_text(all_kinds + " if_revision: " + read).has_other_revision());
+}
+
+TEST_F(notified_cluster, a_change_cannot_send_a_password_over_an_unverified_connection) {
+  create_target("ops", "type: SMTP user: 'ops' secret: 'hunter2'");
+  EXPECT_NE(
+      run_text("notify_set { name: 'ops' target { type: SMTP tls: OFF } fields: 29 }").error(), 0U);
+  EXPECT_EQ(listed().tls(), pb::Notifier::IF_OFFERED);
+}
+
 TEST_F(notified_cluster, draining_a_dead_node_does_not_resolve_its_alert) {
   create_target("ops");
   f.node_down(1);

@@ -143,9 +143,8 @@ std::vector<permission_case> level_3() {
   rows.push_back({"replica_move { tenant: 'shop' name: 'shop-db' }", operators_of_all});
   rows.push_back(
       {"access_set { name: 'group:a' tenant: 'shop' role: ROLE_ADMIN }", admins_in_shop});
-  for (const auto* command :
-       {"maintenance_start {}", "notify_create {}", "notify_set {}", "notify_delete: 'x'",
-        "notify_test: 'x'", "sso_set {}", "sso_delete {}"})
+  for (const auto* command : {"maintenance_start {}", "notify_create {}", "notify_delete: 'x'",
+                              "notify_test: 'x'", "sso_set {}", "sso_delete {}"})
     rows.push_back({command, admins_of_all});
   return rows;
 }
@@ -185,7 +184,8 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
          {"policy_clear {}", admins_of_all}});
   ASSERT_EQ(code_as("", "cluster_level { level: 6 }"), errc::ok);
   const auto task = [](const std::string& kind) { return "workflow_start { " + kind + " }"; };
-  check({{"checked_drain { drain { node: 1 } }", operators_of_all},
+  check({{"notify_set {}", admins_of_all},
+         {"checked_drain { drain { node: 1 } }", operators_of_all},
          {task("rollback { restore { tenant: 'shop' vm: 'x' } }"), in_shop},
          {task("replace { tenant: 'shop' vm: 'x' }"), in_shop},
          {task("replace { tenant: 'shop' vm: 'x' } from { url: '/t' }"), admins_of_all},

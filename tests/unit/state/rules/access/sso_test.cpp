@@ -80,6 +80,19 @@ TEST_F(with_provider, a_session_has_the_current_roles_of_its_groups_and_never_th
   EXPECT_EQ(role_of(from_text<pb::Who>("name: 'bob'"), "shop"), pb::ROLE_ADMIN);
 }
 
+TEST_F(with_provider, a_secret_is_removed_only_at_the_revision_that_was_read) {
+  const auto shown = [this] { return f.ask(from_text<pb::Query>("sso_show {}")).sso(); };
+  const auto removal = "sso_set { cleared: 4 } if_revision: ";
+  const auto read = std::to_string(shown().revision());
+  run_ok("sso_set { groups_claim: 'roles' }");
+  EXPECT_TRUE(run_text(removal + read).has_other_revision());
+  EXPECT_TRUE(shown().has_client_secret());
+  run_ok(removal + std::to_string(shown().revision()));
+  EXPECT_FALSE(shown().has_client_secret());
+  run_ok("sso_set { client_secret: 'new' }");
+  EXPECT_TRUE(shown().has_client_secret());
+}
+
 TEST_F(with_provider, all_sessions_of_a_user_end_with_one_command) {
   for (const auto* command : {"access_set { name: 'sso:ann:01' forget: true offboards: true }",
                               "token_revoke: 'sso:ann:01'"}) {
