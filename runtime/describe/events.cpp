@@ -80,6 +80,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kDiskSet, 3, {"disk.set", "no longer protected", "lift its protection"}},
     {cmd::kDiskSet, 4, {"disk.set", "left out of backups", "leave it out of backups"}},
     {cmd::kDiskSet, 5, {"disk.set", "included in backups", "include it in backups"}},
+    {cmd::kDiskSet, 6, {"disk.set", "enlarged by #", "enlarge it by #"}},
     {cmd::kDiskUndo, 0, {"disk.undo", "copied to $ with its saved blocks", "copy it to $"}},
     {cmd::kDiskMove, 0, {"disk.move", "told to move to pool $", "move it to pool $"}},
     {cmd::kPoolAdd, 0, {"pool.add", "added in $", "add it in $"}},

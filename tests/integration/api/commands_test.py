@@ -186,6 +186,13 @@ class OneNode(SharedCluster):
         self.assertEqual(self.api.ok("vm/show", name="once", tenant="keys")["restarts"], 1)
         self.assert_refused(post("vm/stop", "three", tenant="keys", label="k=1"), 422, "conflict")
 
+    def test_a_repeated_request_enlarges_a_disk_once(self):
+        self.api.ok("disk/create", disk="grown", tenant="keys", size="1M")
+        self.addCleanup(self.api.ok, "disk/delete", disk="grown", tenant="keys")
+        for key, mebibytes in (("grow-1", 3), ("grow-1", 3), ("grow-2", 5)):
+            self.assertEqual(self.api.post("disk/set", key, disk="grown", tenant="keys", size="+2M").status, 200)
+            self.assertEqual(self.api.ok("disk/show", disk="grown", tenant="keys")["bytes"], mebibytes << 20)
+
     def test_a_dry_run_returns_the_real_response_and_changes_nothing(self):
         self.api.ok("quota/set", tenant="dry", vms=2)
         self.api.ok("vm/create", name="there", tenant="dry", stopped=True, **SMALL)

@@ -43,8 +43,11 @@ constexpr flag_spec disk_backup{
     .kind = completes::choice,
     .choices = "on|off",
     .level = safe_backups_level};
-constexpr flag_spec new_disk_size{
-    .name = "--size", .value = "SIZE", .help = "new size, such as 50G, or +10G to add that much"};
+constexpr flag_spec new_disk_size{.name = "--size",
+                                  .value = "SIZE",
+                                  .help = "new size, such as 50G, or +10G to add that much",
+                                  .level = relative_growth_level,
+                                  .level_prefix = "+"};
 constexpr std::array set_disk_flags{new_disk_size,
                                     disk_protection,
                                     disk_backup,
@@ -120,41 +123,44 @@ checked fill_pool(const invocation& i, Message& message) {
   return {};
 }
 
-/// Builds the request for `disk create` or `disk set --size`.
-template <auto Message>
-result sized_disk_request(const invocation& i, const request_context& c) {
+tl::unexpected<error> size_is_missing() {
+  return refuse("--size is missing", "such as --size 50G");
+}
+
+result disk_create(const invocation& i, const request_context& c) {
   pb::Command command;
-  auto& message = *(command.*Message)();
-  if (auto ok = fill_disk_name(i, message); !ok) return tl::unexpected(ok.error());
+  auto& create = *command.mutable_disk_create();
+  if (auto ok = fill_disk_name(i, create); !ok) return tl::unexpected(ok.error());
   const auto bytes = size_flag(i, "--size");
   if (!bytes) return tl::unexpected(bytes.error());
-  if (*bytes == 0) return refuse("--size is missing", "such as --size 50G");
-  message.set_bytes(*bytes);
-  if constexpr (requires { message.set_copies(0); }) {
-    const auto replicas = number_flag(i, "--replicas", {1, 3}, 0);
-    if (!replicas) return tl::unexpected(replicas.error());
-    message.set_copies(static_cast<std::uint32_t>(*replicas));
-    message.set_is_protected(i.value(disk_protection.name) == "on");
-    if (auto ok = fill_pool(i, message); !ok) return tl::unexpected(ok.error());
-  }
+  if (*bytes == 0) return size_is_missing();
+  create.set_bytes(*bytes);
+  const auto replicas = number_flag(i, "--replicas", {1, 3}, 0);
+  if (!replicas) return tl::unexpected(replicas.error());
+  create.set_copies(static_cast<std::uint32_t>(*replicas));
+  create.set_is_protected(i.value(disk_protection.name) == "on");
+  if (auto ok = fill_pool(i, create); !ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }
 
 result disk_set(const invocation& i, const request_context& c) {
-  const bool has_limits = i.has("--iops") || i.has("--bandwidth");
-  if (!has_limits && !i.has(disk_protection.name) && !i.has(disk_backup.name))
-    return sized_disk_request<&pb::Command::mutable_disk_set>(i, c);
-  const auto bytes = size_flag(i, "--size");
-  if (!bytes) return tl::unexpected(bytes.error());
   pb::Command command;
   auto& set = *command.mutable_disk_set();
-  set.set_bytes(*bytes);
+  if (auto ok = fill_disk_name(i, set); !ok) return tl::unexpected(ok.error());
+  auto plain = i;
+  const bool is_relative = i.value("--size").value_or("").starts_with('+');
+  if (is_relative) plain.flags["--size"] = {i.value("--size")->substr(1)};
+  const auto bytes = size_flag(plain, "--size");
+  if (!bytes) return tl::unexpected(bytes.error());
+  const bool has_limits = i.has("--iops") || i.has("--bandwidth");
+  if (*bytes == 0 && !has_limits && !i.has(disk_protection.name) && !i.has(disk_backup.name))
+    return size_is_missing();
+  is_relative ? set.set_more_bytes(*bytes) : set.set_bytes(*bytes);
   if (const auto protection = i.value(disk_protection.name))
     set.set_is_protected(protection == "on");
   if (const auto backup = i.value(disk_backup.name)) set.set_skips_backup(backup == "off");
-  const auto ok = fill_disk_name(i, set).and_then(
-      [&] { return has_limits ? fill_limits(i, *set.mutable_io()) : checked{}; });
-  if (!ok) return tl::unexpected(ok.error());
+  if (auto ok = has_limits ? fill_limits(i, *set.mutable_io()) : checked{}; !ok)
+    return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }
 
@@ -257,63 +263,6 @@ result disk_show(const invocation& i, const request_context& c) {
   if (auto ok = fill_disk_name(i, *query.mutable_disk_show()); !ok)
     return tl::unexpected(ok.error());
   return read_request(query, i, c);
-}
-
-bool has_relative_size(const invocation& i) {
-  return i.value("--size").value_or("").starts_with('+');
-}
-
-/// With `--size +N`, the first request reads the disk.
-result disk_set_request(const invocation& i, const request_context& c) {
-  if (!has_relative_size(i)) return disk_set(i, c);
-  auto plain = i;
-  plain.flags["--size"] = {i.value("--size")->substr(1)};
-  return disk_set(plain, c).and_then([&](const request&) { return disk_show(i, c); });
-}
-
-class relative_growth final : public procedure {
- public:
-  explicit relative_growth(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
-
-  task::step start(task_clock /*now*/) override {
-    // A retry would read the new size, and so send another command.
-    if (!op_.client.empty())
-      return finish_with(make_error(errc::unsupported,
-                                    "--size +SIZE does not accept client and seq",
-                                    "give the new size itself"));
-    return send_one(disk_set_request(inv_, {.timeout_ms = timeout_ms_}));
-  }
-
-  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
-    constexpr std::size_t requests_max = 40;
-    auto got = result_of(r);
-    const bool was_read = which % 2 == 0;
-    // Another client has changed the disk since it was read.
-    if (!was_read && got.answer && got.answer->has_other_revision() && !inv_.conditions.revision &&
-        which + 1 < requests_max)
-      return start(now);
-    if (!was_read || !got.ok() || got.answer->disks().items().empty())
-      return finish_with(std::move(got));
-    const auto& disk = got.answer->disks().items(0).disk();
-    const auto more = parse_size(inv_.value("--size")->substr(1)).value_or(0);
-    auto absolute = inv_;
-    absolute.flags["--size"] = {std::to_string(disk.bytes() + more) + "B"};
-    command_conditions unchanged;
-    if (disk.meta().revision() != 0) unchanged.revision = disk.meta().revision();
-    return send_one(
-        disk_set(absolute, {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_})
-            .map([&](request set) { return with_conditions(std::move(set), unchanged); }));
-  }
-
- private:
-  const invocation inv_;
-  const std::uint32_t timeout_ms_;
-  const operation_id op_;
-};
-
-std::unique_ptr<procedure> make_relative_growth(const procedure_plan& plan) {
-  return has_relative_size(plan.inv) ? std::make_unique<relative_growth>(plan) : nullptr;
 }
 
 /// Deletes a disk by its name, or leftover files by their id.
@@ -493,8 +442,7 @@ const resource& disk_resource() {
       .commands =
           {command_spec{"disk", "create", disk_arg, create_disk_flags,
                         "create an empty, detached disk", "disk create data --size 50G",
-                        contract::log_entry(harmless, "Disk"), action::request,
-                        sized_disk_request<&pb::Command::mutable_disk_create>},
+                        contract::log_entry(harmless, "Disk"), action::request, disk_create},
            command_spec{"disk", "attach", attach_args, tenant_flags,
                         "attach a disk to a VM, even while the VM runs", "disk attach data db",
                         contract::log_entry(harmless, "Vm"), action::request, disk_attach},
@@ -505,7 +453,7 @@ const resource& disk_resource() {
            command_spec{"disk", "set", disk_arg, set_disk_flags,
                         "enlarge a disk, or set its I/O limits, its protection or its backups",
                         "disk set data --size 100G", contract::log_entry(harmless, "Disk"),
-                        action::request, disk_set_request, make_relative_growth},
+                        action::request, disk_set},
            command_spec{"disk", "move", disk_arg, move_disk_flags,
                         "move a disk to another pool, live or when no guest uses it",
                         "disk move data --pool ssd",

@@ -264,6 +264,9 @@ std::optional<command_summary> vm_or_disk_summary(const cmd& c, std::uint32_t le
       if (level >= safe_backups_level && c.disk_set().has_skips_backup())
         return tenant_object_summary("disk", c.disk_set(), c.disk_set().skips_backup() ? 4 : 5);
       if (c.disk_set().has_io()) return tenant_object_summary("disk", c.disk_set(), 1);
+      if (level >= relative_growth_level && c.disk_set().more_bytes() != 0)
+        return with_number(tenant_object_summary("disk", c.disk_set(), 6),
+                           c.disk_set().more_bytes());
       return with_number(tenant_object_summary("disk", c.disk_set()), c.disk_set().bytes());
     case cmd::kDiskMove:
       return with_detail(tenant_object_summary("disk", c.disk_move()), c.disk_move().pool());

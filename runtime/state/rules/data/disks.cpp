@@ -373,6 +373,11 @@ void disk_commands::set_limits(const pb::DiskSet& request, pb::NamedDisk disk, c
   vms_and_nodes.put_vm(std::move(next));
 }
 
+/// The limit keeps the new size from overflowing.
+static std::uint64_t growth_in(const pb::DiskSet& request, std::uint32_t level) {
+  return level >= relative_growth_level ? std::min(request.more_bytes(), spec_limits::disk_max) : 0;
+}
+
 void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   const bool sets_protection = level() >= protection_level && request.has_is_protected();
   const bool sets_backup = level() >= safe_backups_level && request.has_skips_backup();
@@ -386,7 +391,8 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   if (user && user->disks(index).name().empty())
     return refuse(answer, errc::invalid_argument, "a system disk has the protection of its VM",
                   "use `vm set " + request.name() + " --protection on`, or off");
-  if (request.bytes() != 0 || request.has_io()) set_size_and_limits(request, answer);
+  if (request.bytes() != 0 || request.has_io() || growth_in(request, level()) != 0)
+    set_size_and_limits(request, answer);
   if (answer.error() != 0) return;
   answer.clear_disks();
   const auto change = [&](pb::Disk& disk) {
@@ -415,21 +421,22 @@ void disk_commands::set_size_and_limits(const pb::DiskSet& request, pb::Answer& 
   if (found == nullptr && !vm) return refuse_unknown_disk(tenant, request.name(), answer);
   const int index = vm ? index_of_disk(*vm, request.name()) : 0;
   const pb::Disk& old = vm ? vm->disks(index) : found->disk();
+  const auto growth = growth_in(request, level());
+  const auto bytes = growth != 0 ? old.bytes() + growth : request.bytes();
   // The present size may accompany limits, as in the `settings` of `disk show`.
-  const bool keeps_size =
-      request.bytes() == 0 || (level() >= stacks_level && request.bytes() == old.bytes());
+  const bool keeps_size = bytes == 0 || (level() >= stacks_level && bytes == old.bytes());
   if (level() >= devices_level && request.has_io() && keeps_size)
     return set_limits(request, vm ? to_named_disk(*vm, index) : *found, vm.get(), answer);
   if (vm && !check_allowed(operation::grow_disk, *vm, level(), answer)) return;
   const bool has_limits = level() >= stacks_level && request.has_io();
   if (const auto ok = check_limits(request.io()); has_limits && !ok)
     return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
-  if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)
+  if (bytes < old.bytes() || bytes > spec_limits::disk_max)
     return refuse(answer, errc::invalid_argument,
                   disk_label(request.name()) + " has " + size_text(old.bytes(), level()) +
                       ": it can only grow, to " + size_text(spec_limits::disk_max, level()) +
                       " at most");
-  const auto more = request.bytes() - old.bytes();
+  const auto more = bytes - old.bytes();
   for (const auto& replica : old.copies())  // it grows where it is, until it has moved
     if (replica.has_move() && level() >= unmoved_growth_level &&
         !check_disk_space(*this, {&replica, &replica + 1}, replica.move().from(), more, answer))
@@ -439,7 +446,7 @@ void disk_commands::set_size_and_limits(const pb::DiskSet& request, pb::Answer& 
       !check_quotas(*this, {tenant, 0, resources::of_disk(old.pool(), more)}, answer))
     return;
   pb::NamedDisk shown = found != nullptr ? *found : to_named_disk(*vm, index);
-  shown.mutable_disk()->set_bytes(request.bytes());
+  shown.mutable_disk()->set_bytes(bytes);
   if (has_limits) change_limits(*shown.mutable_disk()->mutable_io(), request.io());
   record_change(*this, *shown.mutable_disk());
   // If the running guest cannot get the new size, its node reports that (Disk.guest_bytes).
@@ -448,15 +455,15 @@ void disk_commands::set_size_and_limits(const pb::DiskSet& request, pb::Answer& 
   show(shown, answer);
   if (!vm) return vms_and_nodes.put_disk(std::move(shown));
   pb::Vm next = *vm;
-  next.mutable_disks(index)->set_bytes(request.bytes());
+  next.mutable_disks(index)->set_bytes(bytes);
   if (has_limits) *next.mutable_disks(index)->mutable_io() = shown.disk().io();
   record_disk_change(*this, next, index);
   auto& spec = *next.mutable_spec();
   if (old.name().empty())
-    spec.set_disk_bytes(request.bytes());
+    spec.set_disk_bytes(bytes);
   else
     spec.set_attached_bytes(spec.attached_bytes() + more);
-  auto event = make_reason(reason::DISK_GROWS, {request.bytes()}, {request.name()});
+  auto event = make_reason(reason::DISK_GROWS, {bytes}, {request.name()});
   if (has_guest) event.add_n(1);
   emit_event(next, now(), std::move(event));
   vms_and_nodes.put_vm(std::move(next));
