@@ -17,6 +17,7 @@
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/restores.hpp"
 #include "runtime/backups/restore/disk_server.hpp"
+#include "runtime/base/os/unix_time.hpp"
 #include "runtime/disks/io/nbd.hpp"
 #include "runtime/disks/pools/pool_files.hpp"
 #include "runtime/images/backup_restorer.hpp"
@@ -43,7 +44,7 @@ std::vector<std::string> private_paths(const std::string& data_dir, const std::s
 /// The client is told that the job has ended once the volumes are mounted. The task continues.
 checked jobs::backup_restorer::serve_files(const std::shared_ptr<browser_vm>& guest) {
   (void)all_.progress_of(job_, pb::Task::BOOTING, 0)(0);
-  for (bool is_ready = false; should_continue();) {
+  for (bool is_ready = false, is_idle = false; should_continue();) {
     if (auto served = guest->pump(); !served) return served;
     if (!is_ready && guest->is_ready()) {
       is_ready = true;
@@ -53,7 +54,13 @@ checked jobs::backup_restorer::serve_files(const std::shared_ptr<browser_vm>& gu
       job_.shown.set_ended(true);
       job_.browser = guest;
     }
-    if (job_.is_displaced || clock::now() - job_.last_poll.load() > browser_idle_max) return {};
+    const auto unused = clock::now() - job_.last_poll.load();
+    if (job_.is_displaced || unused > browser_idle_max) return {};
+    if (!is_ready || is_idle == (unused > in_use_within)) continue;
+    is_idle = !is_idle;
+    const auto left = std::chrono::floor<std::chrono::milliseconds>(browser_idle_max - unused);
+    is_idle ? job_.task.idle_until(unix_time_ms() + left.count())
+            : job_.task.progress(pb::Task::SENDING, 0, 0);
   }
   return tl::unexpected(all_.cancellation_error(job_));
 }

@@ -54,7 +54,8 @@ local_tasks::task_status local_tasks::status_of(std::uint64_t number) const {
 bool local_tasks::has_updates(const work& w, std::uint64_t now_ns) const {
   const auto& now = w.what.progress();
   if (now_ns - w.sent_ns < times_.pause_ns) return false;
-  return now.step() != w.sent.step() || tenths_of(now) != tenths_of(w.sent) ||
+  return now.step() != w.sent.step() || now.idle_until_ms() != w.sent.idle_until_ms() ||
+         tenths_of(now) != tenths_of(w.sent) ||
          (now.done() != w.sent.done() && now_ns - w.sent_ns >= times_.slow_ns);
 }
 

@@ -27,6 +27,15 @@ void running_task::progress(pb::Task::Step step, std::uint64_t done, std::uint64
   board_->all.progress(number_, now);
 }
 
+void running_task::idle_until(std::int64_t unix_ms) const {
+  if (!board_) return;
+  pb::Task::Progress now;
+  now.set_step(pb::Task::SENDING);
+  now.set_idle_until_ms(unix_ms);
+  const std::scoped_lock lock{board_->mutex};
+  board_->all.progress(number_, now);
+}
+
 void running_task::cancel() const {
   end(make_error(errc::cancelled, "no client is waiting for it any more"));
 }

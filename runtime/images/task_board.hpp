@@ -34,6 +34,8 @@ class running_task {
   running_task& operator=(running_task&& other) noexcept;
 
   void progress(pb::Task::Step step, std::uint64_t done, std::uint64_t total) const;
+  /// Reports that nobody uses the work, which ends at that time unless progress() follows.
+  void idle_until(std::int64_t unix_ms) const;
   void done() const { end(make_error(errc::ok, {})); }
   void cancel() const;
   /// Only the first call counts.

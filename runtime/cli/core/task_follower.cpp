@@ -59,6 +59,9 @@ std::string task_progress_text(const pb::Task& t) {
   auto percent = dash_if(!t.has_percent(), std::to_string(t.percent()) + " %");
   if (!t.has_progress()) return percent + time_left_text(t.seconds_left());
   const auto& p = t.progress();
+  if (p.idle_until_ms() != 0)
+    return "idle, ends in " +
+           format_duration_ms((t.seconds_left() / 60 + 1) * std::uint64_t{60'000});
   const std::string step{describe::name_of(p.step())};
   if (p.total() != 0) return step + ", " + percent + " of " + format_size(p.total());
   return p.done() == 0 ? step : step + ", " + format_size(p.done());

@@ -274,6 +274,7 @@ json task_json(const pb::Task& t) {
           {"cancelled", t.cancelled() || t.state() == pb::Task::CANCELLED},
           {"percent", value_or_null(t.has_percent(), t.percent())},
           {"seconds_left", value_or_null(t.seconds_left() != 0, t.seconds_left())},
+          {"idle", t.state() == pb::Task::RUNNING && p.idle_until_ms() != 0},
           {"step", value_or_null(t.has_progress(), describe::name_of(p.step()))},
           {"done_bytes", value_or_null(t.has_progress(), p.done())},
           {"total_bytes", value_or_null(p.total() != 0, p.total())},

@@ -315,6 +315,10 @@ class task_listing final : public chunked_listing {
         task.since_ms() != 0 && until_ms != 0)
       task.set_age_ms(
           static_cast<std::uint64_t>(std::max<std::int64_t>(until_ms - task.since_ms(), 0)));
+    if (const auto until_ms = task.progress().idle_until_ms();
+        until_ms > 0 && task.state() == pb::Task::RUNNING && options_.now_ms != 0)
+      task.set_seconds_left(static_cast<std::uint32_t>(
+          std::clamp<std::int64_t>((until_ms - options_.now_ms) / 1000, 1, UINT32_MAX)));
     describe::annotate(task, names_);
     if (id_ == 0) task.clear_steps();
   }

@@ -176,6 +176,8 @@ void update_job_task(const command_context& w, const pb::TaskSay& updates, pb::A
   pb::Task row = *known;
   if (!updates.ended()) {
     set_progress(row, updates.progress());
+    if (w.level() >= idle_tasks_level)
+      row.mutable_progress()->set_idle_until_ms(updates.progress().idle_until_ms());
     task_rows(w).put(std::move(row));
   } else if (updates.error() == 0) {
     end_job(w, row, reason::TASK_DONE);
