@@ -6,6 +6,7 @@
 #include "messages/domain/levels.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/networks.hpp"
@@ -67,6 +68,7 @@ void enter_level(const command_context& w, std::uint32_t level, cluster_id clust
   if (reaches(host_protection_level)) clear_unchecked_host_access(w.tables);
   if (reaches(safe_backups_level)) add_detached_disks_to_policies(w);
   if (reaches(drain_times_level)) record_drain_times(w);
+  if (reaches(origin_level)) record_identities_in_snapshots(w);
   if (now < problems_level) update_missing_networks(w);
   if (now < rescue_level)
     all.frozen().inventory.nodes.for_each([&](const node_usage& n) {

@@ -150,7 +150,8 @@ pb::ImageItems without_snapshots(const pb::ImageItems& all) {
 
 std::string source_text(const pb::Image& image, const node_names& names) {
   const auto& source = image.source();
-  const auto taken = "taken from VM " + shown_name(source.tenant(), source.vm());
+  const auto taken = (source.is_of_earlier_vm() ? "taken from an earlier VM " : "taken from VM ") +
+                     shown_name(source.tenant(), source.vm());
   if (const auto memory = memory_text(image, names); !memory.empty()) return taken + " " + memory;
   return taken + (source.frozen() ? ", with the file systems frozen by the guest agent\n"
                                   : ", crash-consistent: no guest agent froze the file systems\n");
@@ -252,6 +253,7 @@ json image_json(const pb::Image& image) {
                  {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
                  {"snapshot_of", image.source().vm()},
                  {"vm_deleted", image.source().vm_deleted()},
+                 {"earlier_vm", image.source().is_of_earlier_vm()},
                  {"expires_ms", expiry_ms_of(image)},
                  {"frozen", image.source().frozen()},
                  {"space_bytes", space_of(image)},

@@ -279,7 +279,9 @@ std::string snapshots_text(const pb::ImageItems& images, const node_names& names
     std::vector<std::string> cells{
         one.name(),
         shown_name(one.source().tenant(), one.source().vm()) +
-            (one.source().vm_deleted() ? " (deleted)" : ""),
+            (one.source().is_of_earlier_vm() ? " (an earlier VM)"
+             : one.source().vm_deleted()     ? " (deleted)"
+                                             : ""),
         format_utc(one.created_ms()) + (is_damaged(one)            ? " (damaged)"
                                         : is_suspect(one.source()) ? " (suspect)"
                                                                    : ""),

@@ -92,18 +92,8 @@ std::set<vm_id> vms_using_image(const fleet& all, const pb::Image& image) {
   return out;
 }
 
-pb::Image with_source_status(const vm_tree& vms, pb::Image image) {
-  const vm_id source{image.source().vm_id()};
-  if (!source) return image;
-  if (const auto* vm = vms.find(source))  // `vm undelete --as` may have renamed it
-    image.mutable_source()->set_vm(vm->vm->spec().name());
-  else
-    image.mutable_source()->set_vm_deleted(true);
-  return image;
-}
-
 pb::Image shown(const machine::tables& t, const pb::Image& image, const permissions& caller) {
-  pb::Image out = with_source_status(t.vms_and_nodes.vms(), image);
+  pb::Image out = snapshot_owners{t.vms_and_nodes}.with_status(image);
   for (const auto id : vms_using_image(t.vms_and_nodes, image))
     if (const auto vm = t.vms_and_nodes.vm(id);
         vm && caller.sees(vm->spec().tenant()) && out.used_by_size() < users_shown_max)
@@ -673,9 +663,10 @@ const rule_set& image_rules() {
              return std::make_unique<named_listing<image_table, pb::ImageItems>>(
                  pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
                  after_all_namesakes(query.image_list().after()),
-                 [vms = t.vms_and_nodes.vms(), caller = options.caller_permissions](const auto& i) {
+                 [owners = snapshot_owners{t.vms_and_nodes},
+                  caller = options.caller_permissions](const auto& i) {
                    if (!sees(caller, *i.message)) return std::string{};
-                   return with_source_status(vms, *i.message).SerializeAsString();
+                   return owners.with_status(*i.message).SerializeAsString();
                  });
            }}}};
   return all;

@@ -338,7 +338,10 @@ void disk_rollback::plan_in_place(pb::Vm& vm, const pb::Image& image) const {
 void disk_rollback::restore(const pb::SnapshotRestore& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
-  if (!vm) return no_such_vm(tables, answer, tenant, request.vm());
+  if (!vm) {
+    no_such_vm(tables, answer, tenant, request.vm());
+    return hint_at_renamed_vm(*this, request, answer);
+  }
   const auto* image = image_to_restore(*this, request);
   if (image == nullptr) return refuse_image_for_vm(*this, request.image(), answer);
   if (!check_snapshot_identity(*this, request, *vm, *image, answer) ||
@@ -396,7 +399,8 @@ const pb::Image* image_to_restore(const command_context& w, const pb::SnapshotRe
   const std::string tenant{tenant_or_default(request.tenant())};
   const auto* image = find_readable_image(w, request.image(), tenant);
   if (image != nullptr || w.level() < named_with_vm_level) return image;
-  return snapshots_in(w).find(snapshot_name{tenant, request.vm(), request.image()}.text());
+  image = snapshots_in(w).find(snapshot_name{tenant, request.vm(), request.image()}.text());
+  return image != nullptr ? image : snapshot_of_renamed_vm(w, request);
 }
 
 void restore_snapshot(const command_context& w, const pb::SnapshotRestore& request,

@@ -26,6 +26,7 @@
 #include "runtime/state/rules/data/pools.hpp"
 #include "runtime/state/rules/data/restored_disks.hpp"
 #include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/network/host_ports.hpp"
 #include "runtime/state/rules/network/lans.hpp"
@@ -414,7 +415,9 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (!is_restored)
     return pending_image != nullptr ||
            plan_warm_start(w, vm, image, start_mode{create.cold()}, answer);
+  const auto new_uuid = vm.uuid();
   restore_former_identity(resolver, create.restored(), vm);
+  record_origin(w, create.restored(), new_uuid, vm);
   if (!is_copy) restore_stacks(w, create.restored(), vm);
   if (hold_restored_vm(w, create.restored(), vm, answer)) vm.set_desired(pb::DESIRED_STOPPED);
   return true;

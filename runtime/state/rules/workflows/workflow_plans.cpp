@@ -18,6 +18,7 @@
 #include "runtime/state/rules/cluster/tasks.hpp"
 #include "runtime/state/rules/data/images.hpp"
 #include "runtime/state/rules/data/rollback.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/vm/allowed.hpp"
 #include "runtime/state/rules/workflows/workflows.hpp"
 #include "runtime/state/tables/dry_run.hpp"
@@ -112,7 +113,7 @@ std::vector<pb::Command> around_newer_disks(const command_context& w, const pb::
   const auto vm = w.vms_and_nodes.vm(tenant_or_default(request.tenant()), request.vm());
   const auto* image = image_to_restore(w, request);
   std::vector out{rollback};
-  if (!vm || image == nullptr || image->source().vm_id() != vm->id()) return out;
+  if (!vm || image == nullptr || !is_snapshot_of(w, *image, *vm)) return out;
   for (const auto& disk : vm->disks()) {
     if (disk.name().empty() || is_firmware(disk) ||
         std::ranges::contains(image->files(), disk.name(), &pb::ImageFile::disk))
@@ -323,8 +324,11 @@ class workflow_plan : command_context {
 
   bool plan_rollback(const start_request::Rollback& wanted) {
     const bool saves = !wanted.save_as().empty();
-    if (!take_vm(wanted.restart()) || (saves && !add_saved_snapshot(wanted.save_as())))
+    if (!take_vm(wanted.restart())) {
+      hint_at_renamed_vm(*this, wanted.restore(), answer_);
       return false;
+    }
+    if (saves && !add_saved_snapshot(wanted.save_as())) return false;
     pb::Command c;
     auto& restore = *c.mutable_snapshot_restore() = wanted.restore();
     const auto try_it = [&] {

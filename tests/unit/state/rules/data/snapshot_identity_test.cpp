@@ -81,6 +81,88 @@ TEST_F(rollback, a_snapshot_of_an_earlier_vm_with_the_same_name_requires_force) 
   EXPECT_EQ(restore("db@good", "db", "force: true").message(), "");
 }
 
+struct restored_rollback : rollback {
+  void SetUp() override {
+    if (testing::tested_level() < origin_level) GTEST_SKIP() << "requires a higher feature level";
+    rollback::SetUp();
+  }
+  /// Creates a VM from the snapshot "db@good", as a restore does from a backup of `original`.
+  void bring_back(const pb::Vm& original, const std::string& name,
+                  const std::string& tenant = "default") {
+    auto c = from_text<pb::Command>("vm_create { spec { name: '" + name + "' tenant: '" + tenant +
+                                    "' desired: DESIRED_STOPPED image: 'db@good' } }");
+    c.mutable_vm_create()->set_uuid(std::string(16, ++uuid_));
+    auto& had = *c.mutable_vm_create()->mutable_restored();
+    had.set_beside(original.spec().name());
+    had.set_uuid(original.uuid());
+    if (original.has_origin()) *had.mutable_origin() = original.origin();
+    ASSERT_EQ(f.run(c).message(), "");
+  }
+  /// Returns what the list says about the VM of the snapshot "db@late".
+  std::string owner() {
+    const auto source = f.ask(from_text<pb::Query>("image_list {}")).images().items(1).source();
+    return source.vm() + (source.vm_deleted() ? " deleted" : "") +
+           (source.is_of_earlier_vm() ? " earlier" : "");
+  }
+  pb::Vm take_snapshots() {
+    snapshot("db@good");
+    snapshot("db@late", "db", 'p');
+    return f.vm("db");
+  }
+  void rename(const std::string& from, const std::string& to) {
+    ASSERT_EQ(execute("vm_rename { name: '" + from + "' new_name: '" + to + "' }").message(), "");
+  }
+
+  char uuid_ = 'A';
+};
+
+TEST_F(restored_rollback, a_renamed_vm_finds_its_snapshots_by_either_name) {
+  take_snapshots();
+  rename("db", "sql");
+  EXPECT_EQ(owner(), "sql");
+  for (const char* name : {"db@late", "sql@late", "late"})
+    EXPECT_EQ(restore(name, "sql").message(), "");
+  EXPECT_THAT(restore("db@late").hint(), HasSubstr("`snapshot restore sql db@late`"));
+  ASSERT_EQ(create_vm("db", GiB, 'c').message(), "");
+  EXPECT_EQ(owner(), "sql");
+  EXPECT_EQ(code_of(restore("db@late")), errc::conflict);
+
+  snapshot("sql@late", "sql", 't');
+  rename("sql", "third");
+  EXPECT_EQ(code_of(restore("late", "third")), errc::not_found) << "the name is ambiguous";
+}
+
+TEST_F(restored_rollback, a_restored_vm_has_its_snapshots_even_if_the_trash_has_its_uuid) {
+  add_ledger();
+  auto original = take_snapshots();
+  act("db", pb::VM_DELETE);
+  EXPECT_EQ(owner(), "db deleted");
+  for (int round = 0; round < 2; ++round) {
+    bring_back(original, "db");
+    EXPECT_EQ(owner(), "db");
+    EXPECT_EQ(restore("db@late").message(), "");
+    original = f.vm("db");
+    rename("db", "sql");
+    EXPECT_EQ(owner(), "sql");
+    f.delete_now("sql");
+  }
+  ASSERT_EQ(create_vm("db", GiB, 'c').message(), "");
+  EXPECT_EQ(owner(), "db deleted earlier");
+}
+
+TEST_F(restored_rollback, neither_a_copy_nor_another_tenants_vm_takes_the_snapshots_over) {
+  const auto original = take_snapshots();
+  f.delete_now("db");
+  bring_back(original, "copy");
+  bring_back(original, "db", "shop");
+  EXPECT_EQ(owner(), "db deleted");
+  bring_back(original, "db");
+  EXPECT_EQ(owner(), "db");
+  rename("db", "sql");
+  bring_back(original, "db");
+  EXPECT_EQ(owner(), "sql");
+}
+
 TEST_F(rollback, a_vm_that_was_created_from_its_namesakes_snapshot_can_return_to_it) {
   snapshot("db@good");
   f.delete_now("db");
