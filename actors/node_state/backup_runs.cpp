@@ -11,7 +11,9 @@
 #include "actors/node_state/snapshot_worker.hpp"
 #include "actors/post.hpp"
 #include "actors/routing/audit.hpp"
+#include "messages/domain/identity.hpp"
 #include "messages/proto.hpp"
+#include "runtime/backups/targets/catalog.hpp"
 #include "runtime/backups/targets/service.hpp"
 #include "runtime/base/os/background.hpp"
 #include "runtime/base/os/system.hpp"
@@ -129,6 +131,22 @@ std::optional<tl::expected<pb::StoreReport, error>> consult_copies(
   return std::nullopt;
 }
 
+/// Adds the stored secrets that StoreErrand.merges_for asks for.
+tl::expected<pb::StoreErrand, error> with_merged_secrets(const state::machine& machine,
+                                                         const pb::Query& q) {
+  auto out = q.store_errand();
+  if (out.merges_for().empty()) return out;
+  if (machine.permissions_of(q.who()).in(state::everywhere) < pb::ROLE_ADMIN)
+    return tl::unexpected(make_error(errc::permission_denied,
+                                     "--merge-secrets requires the admin role in all tenants"));
+  return state::merge_with_stored_secrets(machine.policies().tables(), out.merges_for(),
+                                          out.target())
+      .map([&](std::string secrets) {
+        out.mutable_target()->set_secrets(std::move(secrets));
+        return out;
+      });
+}
+
 }  // namespace
 
 void sync_backup_targets(const state::machine& machine, const shared_info& info) {
@@ -136,8 +154,15 @@ void sync_backup_targets(const state::machine& machine, const shared_info& info)
   info.backup_service->set_targets(machine.policies().targets());
   if (is_registered(machine, info)) sync_copies(machine, info);
   blixard::backups::current_names renamed;
-  for (const auto& vm : machine.policies().renamed_vms())
-    renamed.emplace(blixard::backups::path_of_vm(info.cluster.value(), *vm), vm->spec().name());
+  const auto& all = machine.policies().tables().vms_and_nodes;
+  for (const auto& vm : machine.policies().renamed_vms()) {
+    renamed[blixard::backups::path_of_vm(info.cluster.value(), *vm)] = vm->spec().name();
+    // The backups from before its restore follow it too, unless the original has been undeleted.
+    const auto original = all.by<state::disk_index>().with_uuid(identity_of(*vm));
+    if (const auto& store = vm->origin().store();
+        store.starts_with(vm->spec().tenant() + "/") && (!original || original.value() == vm->id()))
+      renamed.emplace(blixard::backups::stem_of(store), vm->spec().name());
+  }
   info.backup_service->set_renamed(std::move(renamed));
   blixard::backups::target_users users;
   std::get<state::policy_table>(machine.policies().tables().all).items().for_each([&](auto& i) {
@@ -211,6 +236,7 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
                       : request.has_protect() ? find_vm(request.protect())
                                               : find_vm(request.remove())) {
     known.vm_id = vm->id();
+    known.identity = identity_of(*vm);
     for (const auto& target : machine.policies().targets())
       known.tests[target.url()] = machine.policies().last_test(vm->id(), target.url());
   }
@@ -219,7 +245,9 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
       from_copies ? std::move(*from_copies)
       : info.backup_service == nullptr
           ? tl::unexpected(make_error(errc::unsupported, "this node does not run backups"))
-          : info.backup_service->ask(request, state::name_of(q.who()), std::move(known));
+          : with_merged_secrets(machine, q).and_then([&](const pb::StoreErrand& whole) {
+              return info.backup_service->ask(whole, state::name_of(q.who()), std::move(known));
+            });
   pb::Answer a;
   if (report) {
     *a.mutable_store_report() = std::move(*report);

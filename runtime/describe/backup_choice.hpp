@@ -13,6 +13,9 @@
 
 namespace blixard::describe {
 
+inline constexpr const char* earlier_vm_warning =
+    "the backup is from an earlier VM with the same name";
+
 /// Returns true if the backup's UTC time starts with `time`: "2026-12-26", "2026-12-26T02:00" or
 /// "2026-12-26 02:00:07Z".
 [[nodiscard]] bool was_taken(const pb::StoredBackup& backup, std::string_view time);

@@ -60,4 +60,11 @@ reason reason_of(const pb::BackupTest& test) {
   return because(make_reason(code, {static_cast<std::uint64_t>(test.taken_ms())}), test.why());
 }
 
+std::string why_untestable(const pb::Cover& followed) {
+  if (followed.followed().is_disk()) return "a detached disk cannot boot";
+  if (followed.followed().is_outdated())
+    return "its backups ended long ago, so it was probably deleted";
+  return followed.good_id() == 0 ? "it has no copy yet" : "";
+}
+
 }  // namespace blixard::describe

@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "messages/schema/policies.pb.h"
 #include "runtime/describe/reasons.hpp"
 
 namespace blixard::describe {
@@ -14,5 +15,8 @@ namespace blixard::describe {
 /// Builds the reason for a test result, such as "the backup from 2026-12-26 02:00:07Z passed its
 /// test: the guest agent responded".
 [[nodiscard]] reason reason_of(const pb::BackupTest& test);
+
+/// Returns why a standby cannot test this VM's copy, or an empty string if it can.
+[[nodiscard]] std::string why_untestable(const pb::Cover& followed);
 
 }  // namespace blixard::describe

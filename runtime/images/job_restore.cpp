@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "messages/domain/file_ids.hpp"
+#include "messages/domain/identity.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/domain/standby.hpp"
@@ -32,6 +33,7 @@
 #include "runtime/backups/layers/copy_files.hpp"
 #include "runtime/backups/restore/layer_reader.hpp"
 #include "runtime/backups/targets/catalog.hpp"
+#include "runtime/backups/targets/first_contact.hpp"
 #include "runtime/backups/targets/store.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/os/unix_time.hpp"
@@ -113,8 +115,9 @@ checked jobs::backup_restorer::find() {
       if (choice_.backups(0).store().url() == place.url) all.push_back(choice_.backups(0));
       continue;
     }
+    const backups::restic_options options{.should_continue = [this] { return should_continue(); }};
     auto listed = backups::backups_of(
-        place, tenant_, wanted_.vm(), {.should_continue = [this] { return should_continue(); }},
+        place, tenant_, wanted_.vm(), options,
         all_.services_.renamed ? all_.services_.renamed() : backups::current_names{}, &unread);
     if (!listed) {
       problem = listed.error();
@@ -125,6 +128,8 @@ checked jobs::backup_restorer::find() {
     for (const auto& row : existing->policies())
       if (row.url() == place.url && !wanted_.has_test())
         backups::apply_verdict(row.test(), all_.services_.cluster(), existing->id(), *listed);
+    backups::mark_earlier_vms(place, all_.services_.cluster(), existing->id(),
+                              identity_of(*existing), options, *listed);
     all.insert(all.end(), listed->begin(), listed->end());
   }
   if (!wanted_.store().empty())
@@ -171,7 +176,6 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all,
   if (is_scheduled())
     std::erase_if(all, [cluster](const auto& one) { return one.store().cluster() != cluster; });
   auto found = backups::choose_backup(all, wanted_.taken(), cluster, existing);
-  const bool is_its_own = found && backups::is_store_of(found->store(), cluster, existing);
   const auto see = all.empty() ? "see `backup list`" : "see `backup list " + wanted_.vm() + "`";
   const auto has_none = [&](const std::string& more, const std::string& hint) {
     is_backup_at_fault_ = is_scheduled();
@@ -179,7 +183,7 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all,
         make_error(errc::not_found, "VM '" + wanted_.vm() + "' has no good backup" + more, hint));
   };
   if (!found) return has_none(wanted_.taken().empty() ? "" : " that was taken at this time", see);
-  if (existing != 0 && !is_its_own && records_verdict())
+  if (found->is_of_earlier_vm() && records_verdict())
     return has_none(" of its own: the backups with this name belong to another VM",
                     "`backup run " + wanted_.vm() +
                         "` creates a backup; --taken TIME tests one of the other VM's backups");
@@ -189,8 +193,8 @@ checked jobs::backup_restorer::choose_backup(std::vector<pb::StoredBackup> all,
   const bool is_foreign = found->store().cluster() != cluster;
   if (is_foreign && !wanted_.restore().has_former())
     add_note("the backup is from cluster " + hex_digits(found->store().cluster()));
-  if (!is_foreign && existing != 0 && !is_its_own)
-    add_note("the backup is from an earlier VM with the same name");
+  if (found->is_of_earlier_vm() && !wanted_.restore().has_former())
+    add_note(describe::earlier_vm_warning);
   if (backups::is_future_dated(*found, unix_time_ms()))
     add_note("that time is in the future, so a clock is or was wrong: " + see);
   if (is_suspect(*found)) add_note(suspect_warning("the backup", found->provenance()));
@@ -226,6 +230,11 @@ checked jobs::backup_restorer::read_manifest() {
   auto& create = *restore_command_.mutable_create();
   create.set_uuid(random_id());
   create.set_disk_id(random_id());
+  auto& origin = *create.mutable_restored()->mutable_origin();
+  if (manifest_.cluster == 0) origin.set_store(backup_.store().path());
+  if (!backup_.damaged() && !is_suspect(backup_)) origin.set_url(backup_.store().url());
+  origin.set_taken_ms(backup_.taken_ms());
+  origin.set_is_local(!copy_ && backups::is_local_target(target_, all_.files_.data_dir()));
   if (wanted_.has_test()) create.mutable_restored()->mutable_test();
   out_.set_is_disk(manifest_.is_disk);
   restore_command_.set_task(task());

@@ -12,6 +12,7 @@
 
 #include "messages/domain/disk_as_vm.hpp"
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/identity.hpp"
 #include "messages/domain/pci_layout.hpp"
 #include "messages/domain/vm_pending.hpp"
 #include "messages/uuid.hpp"
@@ -128,6 +129,7 @@ manifest::file parse_attached_disk(const unordered& j, const std::string& own,
 pb::Restored parse_identity(const unordered& j) {
   pb::Restored out;
   out.set_uuid(uuid_of(text_at(j, "uuid")));
+  if (j.contains("identity")) out.mutable_origin()->set_identity(uuid_of(text_at(j, "identity")));
   for (const auto& one : list_at(j, "nics")) {
     auto& nic = *out.add_nics();
     nic.set_network(text_at(one, "network"));
@@ -182,6 +184,7 @@ void record_vm(pb::Vm vm, manifest& to) {
   to.restored_ms = vm.restored_ms();
   to.is_disk = stands_for_disk(vm.id());
   to.had.set_uuid(vm.uuid());
+  if (identity_of(vm) != vm.uuid()) to.had.mutable_origin()->set_identity(identity_of(vm));
   *to.had.mutable_nics() = vm.nics();
   to.had.set_uses_4k_blocks(vm.has_4k_blocks());
   to.had.set_stack(vm.meta().stack());
@@ -209,6 +212,7 @@ std::string text_of(const manifest& m) {
   json out{{"backup", m.has_layers ? 2 : 1},  {"vm", m.spec.name()},
            {"taken", format_utc(m.taken_ms)}, {"frozen", m.frozen},
            {"uuid", uuid_text(m.had.uuid())}, {"nics", json::array()}};
+  if (m.had.has_origin()) out["identity"] = uuid_text(identity_of(m.had));
   out["stopped"] = m.stopped;
   out["blixard"] = m.provenance.blixard();
   out["qemu"] = m.provenance.qemu();

@@ -4,9 +4,14 @@
 #include <charconv>
 #include <map>
 #include <optional>
+#include <ranges>
+#include <tuple>
 #include <utility>
 
+#include "messages/domain/disk_as_vm.hpp"
+#include "messages/domain/identity.hpp"
 #include "messages/domain/restores.hpp"
+#include "runtime/backups/archive/manifest.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
@@ -152,6 +157,27 @@ tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
   return out;
 }
 
+void mark_earlier_vms(const backup_target& target, std::uint64_t cluster, std::uint64_t vm_id,
+                      const std::string& identity, const restic_options& options,
+                      std::vector<pb::StoredBackup>& all) {
+  if (vm_id == 0) return;
+  std::map<std::string, bool> is_same;  // by stem_of(); missing if that is not known
+  std::size_t reads = 0;
+  for (const auto& one : all | std::views::reverse) {
+    const auto& path = one.store().path();
+    if (identity.empty() || !one.good() || is_store_of(one.store(), cluster, vm_id) ||
+        is_same.contains(stem_of(path)) || ++reads > compared_stores_max)
+      continue;
+    const auto text = store{target, path, options}.read(one, manifest_file(one));
+    if (const auto about = archive::parse_manifest(text.value_or(""), {}))
+      is_same.emplace(stem_of(path), identity_of(about->had) == identity);
+  }
+  for (auto& one : all)
+    one.set_is_of_earlier_vm(!is_store_of(one.store(), cluster, vm_id) &&
+                             !is_same[stem_of(one.store().path())] &&
+                             (!identity.empty() || one.store().cluster() == cluster));
+}
+
 void apply_verdict(const pb::BackupTest& test, std::uint64_t cluster, std::uint64_t vm_id,
                    std::vector<pb::StoredBackup>& all) {
   const auto newest = std::find_if(all.rbegin(), all.rend(), [&](const auto& b) {
@@ -185,7 +211,9 @@ tl::expected<pb::StoredBackup, error> choose_backup(std::vector<pb::StoredBackup
                                                     std::uint64_t vm_id) {
   sort_oldest_first(all, unix_time_ms());
   std::ranges::stable_sort(all, {}, [&](const pb::StoredBackup& one) {
-    return std::pair{is_store_of(one.store(), cluster, vm_id), one.store().cluster() == cluster};
+    return std::tuple{is_store_of(one.store(), cluster, vm_id),
+                      !one.is_of_earlier_vm() && !stands_for_disk(vm_id),
+                      one.store().cluster() == cluster};
   });
   return find_backup(all, time);
 }

@@ -67,6 +67,14 @@ inline constexpr const char* catalog_path = "clusters/catalog";
     const backup_target& target, std::string_view tenant, std::string_view vm,
     const restic_options& options, const current_names& renamed = {},
     std::optional<error>* unread = nullptr);
+/// Sets is_of_earlier_vm in the backups of one target that belong to another VM than the existing
+/// one with their name. A restore or a failover starts a new repository, so this reads a manifest
+/// from each repository that the VM does not write to. Those beyond the newest few count as another
+/// VM's. A detached disk has no identity, and only owns the repository that it writes to.
+void mark_earlier_vms(const backup_target& target, std::uint64_t cluster, std::uint64_t vm_id,
+                      const std::string& identity, const restic_options& options,
+                      std::vector<pb::StoredBackup>& all);
+inline constexpr std::size_t compared_stores_max = 16;
 /// Marks the backups in which the last restore test of the VM `vm_id` has found damage. Backups
 /// share their data, so that counts for the whole repository until a run has read all of it. `all`
 /// are those of the tested target, oldest first.
@@ -80,8 +88,8 @@ void apply_verdict(const pb::BackupTest& test, std::uint64_t cluster, std::uint6
 /// sorted oldest first. Errors: not_found.
 [[nodiscard]] tl::expected<pb::StoredBackup, error> find_backup(
     const std::vector<pb::StoredBackup>& all, std::string_view time);
-/// Like find_backup(), among backups of VMs with the same name, in any order. Prefers those of the
-/// VM with the id `vm_id`, and then those of this cluster.
+/// Like find_backup(), among backups of VMs with the same name, in any order. Prefers those that
+/// the VM with the id `vm_id` has written, then its other ones, and then those of this cluster.
 [[nodiscard]] tl::expected<pb::StoredBackup, error> choose_backup(std::vector<pb::StoredBackup> all,
                                                                   std::string_view time,
                                                                   std::uint64_t cluster,

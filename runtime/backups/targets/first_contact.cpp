@@ -1,5 +1,7 @@
 #include "runtime/backups/targets/first_contact.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <thread>
@@ -22,6 +24,12 @@ tl::expected<bool, failure> create_in_directory(const backup_target& target,
         failure{make_error(errc::not_found, "the directory " + target.path + " does not exist",
                            "mount it on every node, or create it"),
                 problem::no_store});
+  if (how.is_dry_run)
+    return ::access(target.path.c_str(), W_OK) == 0
+               ? tl::expected<bool, failure>{true}
+               : tl::unexpected(failure{make_error(
+                     errc::invalid_state, "the directory " + target.path + " is not writable",
+                     "give the user that runs the nodes access to it")});
   const fs::path catalog = repository_of(target, catalog_path);
   const store draft{target, std::string{catalog_path} + ".new-" + how.node, options};
   const fs::path drafted = repository_of(target, draft.path());
@@ -50,6 +58,7 @@ bool suggests_a_race(const failure& f) {
 tl::expected<bool, failure> create_on_server(const backup_target& target, bool is_empty,
                                              const contact_settings& how,
                                              const restic_options& options) {
+  if (how.is_dry_run) return true;
   auto own = target;
   own.passphrase += "/" + how.node;
   const store draft{own, catalog_path, options};
@@ -72,8 +81,8 @@ tl::expected<bool, failure> contact(const backup_target& target, const contact_s
     if (noted) return false;
     const bool is_empty = noted.error().cause == problem::no_store;
     if (is_empty) attempts_max = contact_attempts_max;
-    if (!how.may_create || attempt == attempts_max ||
-        (!is_empty && (is_directory || !suggests_a_race(noted.error()))))
+    if (!(how.may_create || how.is_dry_run) || attempt == attempts_max ||
+        (!is_empty && (is_directory || how.is_dry_run || !suggests_a_race(noted.error()))))
       return tl::unexpected(as_target_failure(noted.error(), target));
     auto created = is_directory ? create_in_directory(target, how, options)
                                 : create_on_server(target, is_empty, how, options);

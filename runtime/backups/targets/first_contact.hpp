@@ -25,6 +25,7 @@ struct contact_settings {
   /// Differs between all nodes of all clusters. A node may create only one catalog at a time.
   std::string node = {};
   std::chrono::milliseconds retry_delay{1000};
+  bool is_dry_run = false;  // without `may_create`: the result says whether that would create it
 };
 
 /// How often a contact looks at a catalog that another node may be creating. It is less patient if

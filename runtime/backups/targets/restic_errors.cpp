@@ -186,7 +186,8 @@ error error_of(problem cause, const backup_target& target, const std::string& st
               ? "check the key's permissions, and the bucket's storage classes and limits"
               : "check its drives and its file server");
     case problem::wrong_passphrase:
-      return make_error(errc::invalid_argument, "wrong passphrase for " + target.url,
+      return make_error(errc::invalid_argument,
+                        "wrong passphrase for " + target.url + ", which already has backups",
                         "use the passphrase of the existing backups, or choose another directory");
     case problem::locked:
       return make_error(errc::conflict, "another restic is working on " + store,

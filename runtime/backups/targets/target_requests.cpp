@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "messages/domain/identity.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/standby.hpp"
 #include "runtime/backups/archive/manifest.hpp"
@@ -43,6 +44,9 @@ class request_runner {
       // A client would take `unavailable` to mean that the node itself is unreachable.
       if (failed->code == errc::unavailable) failed->code = errc::invalid_state;
       report_.add_notes(failed->message);
+      auto& unread = *report_.add_unread();
+      unread.set_url(named.url());
+      unread.set_message(failed->message);
       const std::string tenant{tenant_or_default(request_.list().tenant())};
       if (!is_foreign_target(info_.users, named.url(), tenant)) unread_ = failed;
     }
@@ -104,8 +108,9 @@ class request_runner {
     if (request_.has_remove()) return remove(target, request_.remove());
     if (request_.has_protect() || request_.list().newest()) return collect(target);
     if (request_.has_list()) return list(target, request_.list());
-    const contact_settings how{request_.contact().may_create(),
-                               hex_digits(info_.cluster) + "-" + std::to_string(info_.node)};
+    const contact_settings how{.may_create = request_.contact().may_create(),
+                               .node = hex_digits(info_.cluster) + "-" + std::to_string(info_.node),
+                               .is_dry_run = request_.contact().is_dry_run()};
     return contact(target, how, options_).map([&](bool created) {
       report_.set_created(created);
       report_.set_is_local(is_local_target(target, info_.data_dir));
@@ -123,12 +128,13 @@ class request_runner {
     auto all = backups_of(target, tenant_or_default(tenant), vm, options_, info_.renamed, &unread_);
     if (const auto test = info_.tests.find(target.url); all && test != info_.tests.end())
       apply_verdict(test->second, info_.cluster, info_.vm_id, *all);
+    if (all) mark_earlier_vms(target, info_.cluster, info_.vm_id, info_.identity, options_, *all);
     return all;
   }
 
   void explain(const std::vector<pb::StoredBackup>& listed) {
     for (const auto& one : listed)
-      if (is_of_earlier_vm(one.store()))
+      if (one.is_of_earlier_vm())
         add_note("the backups in " + one.store().path() +
                  " belong to an earlier VM with this name");
     if (std::ranges::any_of(listed,
@@ -149,7 +155,8 @@ class request_runner {
               if (is_within(one, 0, wanted.cluster())) add(one);
             }
             explain(all);
-            if (unread_) add_note("some backups may be missing: " + unread_->message);
+            if (unread_ && !std::ranges::contains(report_.notes(), unread_->message))
+              add_note("some backups may be missing: " + unread_->message);
           });
     auto stores = list_stores(target, options_, info_.renamed);
     if (!stores) return tl::unexpected(stores.error());
@@ -255,20 +262,21 @@ class request_runner {
     return is_store_of(s, info_.cluster, info_.vm_id);
   }
 
-  [[nodiscard]] bool is_of_earlier_vm(const pb::BackupStore& s) const {
-    return info_.vm_id != 0 && s.cluster() == info_.cluster && !is_in_use(s);
-  }
-
   /// Deletes backups. Those of other clusters are deleted only if the request names the target, and
   /// those of an earlier VM with the same name only if it names the target or their time.
   store::done remove(const backup_target& target, const pb::StoreErrand::Removal& wanted) {
     const auto all = backups_with_verdict(target, wanted.tenant(), wanted.vm());
     if (!all) return tl::unexpected(all.error());
-    const auto last_good = std::find_if(all->rbegin(), all->rend(), [this](const auto& b) {
-      return b.good() && is_in_use(b.store());
-    });
-    const auto last_trusted = std::find_if(last_good, all->rend(), [this](const auto& b) {
-      return b.good() && !b.damaged() && !is_suspect(b) && is_in_use(b.store());
+    // A restored VM relies on the backups from before its restore until it has a newer one.
+    const bool has_written = std::ranges::any_of(
+        *all, [this](const auto& b) { return b.good() && is_in_use(b.store()); });
+    const auto is_needed = [&](const pb::StoredBackup& b) {
+      return has_written || info_.identity.empty() ? is_in_use(b.store()) : !b.is_of_earlier_vm();
+    };
+    const auto last_good = std::find_if(all->rbegin(), all->rend(),
+                                        [&](const auto& b) { return b.good() && is_needed(b); });
+    const auto last_trusted = std::find_if(last_good, all->rend(), [&](const auto& b) {
+      return b.good() && !b.damaged() && !is_suspect(b) && is_needed(b);
     });
     std::map<std::string, std::vector<pb::StoredBackup>> to_delete;  // by repository
     for (const auto& one : *all) {
@@ -278,7 +286,7 @@ class request_runner {
       if (one.store().cluster() != info_.cluster && !request_.has_target())
         add_note("some backups belong to another cluster: to delete them, specify --from " +
                  target.url);
-      else if (is_of_earlier_vm(one.store()) && wanted.all() && !request_.has_target())
+      else if (one.is_of_earlier_vm() && wanted.all() && !request_.has_target())
         add_note(
             "some backups belong to an earlier VM with this name: to delete them, specify --from " +
             target.url);
@@ -289,7 +297,7 @@ class request_runner {
       else if (wanted.all() && last_trusted != all->rend() && &one == &*last_trusted)
         add_note("the newest backup that is not suspect is kept: to delete it, specify --taken");
       else if (wanted.all() && last_trusted == all->rend() && last_good != all->rend() &&
-               last_good->damaged() && is_in_use(one.store()))
+               last_good->damaged() && is_needed(one))
         add_note("the newest backup is damaged, so older ones are kept: take a new backup first");
       else
         to_delete[one.store().path()].push_back(one);
@@ -298,8 +306,7 @@ class request_runner {
       const auto had = std::ranges::count_if(
           *all, [&](const pb::StoredBackup& b) { return b.store().path() == in_store.first; });
       // Runs abandon a damaged repository for one with a higher number.
-      const bool is_abandoned =
-          last_good != all->rend() && last_good->store().path() > in_store.first;
+      const bool is_abandoned = has_written && last_good->store().path() > in_store.first;
       const bool is_written = is_in_use(in_store.second.front().store()) && !is_abandoned;
       const bool deletes_all = had == std::ssize(in_store.second);
       if (auto done = forget(target, in_store.second, is_written, deletes_all); !done) return done;

@@ -31,6 +31,7 @@ struct target_request_info {
   std::uint64_t node = 0;
   std::vector<pb::BackupTarget> targets;
   std::uint64_t vm_id = 0;  // id of the existing VM with the requested name; 0 if there is none
+  std::string identity;     // of that VM (messages/domain/identity.hpp)
   std::map<std::string, pb::BackupTest> tests;  // that VM's last restore tests, by target URL
   current_names renamed;
   target_users users;

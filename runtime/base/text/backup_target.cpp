@@ -115,15 +115,16 @@ void detect_expansion(std::string_view line, int number, backup_target& to) {
         "the value itself, in single quotes";
 }
 
+constexpr std::array<std::pair<std::string_view, std::string backup_target::*>, 4> secret_variables{
+    {{"RESTIC_PASSWORD=", &backup_target::passphrase},
+     {"AWS_ACCESS_KEY_ID=", &backup_target::access_key},
+     {"AWS_SECRET_ACCESS_KEY=", &backup_target::secret_key},
+     {"AWS_DEFAULT_REGION=", &backup_target::region}}};
+
 /// Parses a NAME=VALUE line. Returns false if the line does not set a known variable.
 bool parse_variable(std::string_view line, backup_target& to) {
-  static constexpr std::array<std::pair<std::string_view, std::string backup_target::*>, 4> names{
-      {{"RESTIC_PASSWORD=", &backup_target::passphrase},
-       {"AWS_ACCESS_KEY_ID=", &backup_target::access_key},
-       {"AWS_SECRET_ACCESS_KEY=", &backup_target::secret_key},
-       {"AWS_DEFAULT_REGION=", &backup_target::region}}};
   consume_prefix(line, "export ");
-  for (const auto& [name, member] : names)
+  for (const auto& [name, member] : secret_variables)
     if (consume_prefix(line, name)) {
       const auto value = trimmed(unquoted(trimmed(line)));  // restic also trims passphrases
       if (!(to.*member).empty() && to.*member != value && !to.is_meant_for_shell)
@@ -246,6 +247,22 @@ tl::expected<backup_target, error> parse_target(std::string_view url, std::strin
   if (ok && out->type == backup_target::kind::sftp) ok = check_ssh_keys(*out);
   if (!ok) return tl::unexpected(ok.error());
   return out;
+}
+
+tl::expected<std::string, error> merge_secrets(std::string_view stored, std::string_view given) {
+  backup_target old;
+  backup_target now;
+  return parse_secrets(stored, old).and_then([&] { return parse_secrets(given, now); }).map([&] {
+    const auto newest = [&](auto member) {
+      return (now.*member).empty() ? old.*member : now.*member;
+    };
+    std::string out;
+    for (const auto& [name, member] : secret_variables)
+      if (const auto value = newest(member); !value.empty())
+        out += std::string{name} + "'" + value + "'\n";
+    return out + newest(&backup_target::ssh_key) + newest(&backup_target::authority) +
+           newest(&backup_target::known_hosts);
+  });
 }
 
 }  // namespace blixard

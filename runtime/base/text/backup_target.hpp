@@ -54,5 +54,9 @@ struct backup_target {
 /// missing. Errors: invalid_argument.
 [[nodiscard]] tl::expected<backup_target, error> parse_target(std::string_view url,
                                                               std::string_view secrets);
+/// Returns secrets with everything in `given`, and from `stored` whatever that lacks. The result
+/// may still be incomplete. Errors: invalid_argument.
+[[nodiscard]] tl::expected<std::string, error> merge_secrets(std::string_view stored,
+                                                             std::string_view given);
 
 }  // namespace blixard

@@ -26,7 +26,7 @@ std::string cover_key(std::string_view policy, std::uint64_t vm) {
 pb::Cover::Standing status_of(const pb::Cover& row) noexcept {
   if (row.late_ms() != 0) return pb::Cover::LATE;
   if (row.has_failure()) return pb::Cover::FAILING;
-  if (row.good_id() == 0) return pb::Cover::NEVER;
+  if (row.good_id() == 0 && row.good_ms() == 0) return pb::Cover::NEVER;
   return row.is_local() ? pb::Cover::LOCAL : pb::Cover::GOOD;
 }
 

@@ -122,7 +122,7 @@ FORMS = [
 NOT_SETTINGS = {
     "vm set": "name tenant select eject no_preempt new_tpm renew_keys reset_variables skip_cloud_init_check",
     "disk set": "disk tenant", "service set": "name tenant", "network set": "name", "quota set": "tenant",
-    "policy set": "name tenant pause resume init", "notify set": "name", "sso set": "no_check",
+    "policy set": "name tenant pause resume init merge_secrets", "notify set": "name", "sso set": "no_check",
 }
 #: How the node spells some of the examples.
 STORED = {"10%": "1/10", "sat,sun": "sat-sun", "+10G": "60G", "move": "migrate"}

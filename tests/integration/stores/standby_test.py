@@ -98,6 +98,9 @@ class Standby(TwoSites):
         b.ok("vm", "set", "web", "--label", "moved=yes")
         b.ok("disk", "set", "web", "--size", "8M")
         b.ok("policy", "run", "dr", "--wait")
+        listed = b.ok("backup", "list", "web")["backups"]
+        self.assertEqual({(one["store"]["ours"], one["earlier_vm"]) for one in listed},
+                         {(False, False), (True, False)}, "the VM has kept the backups of the other site")
 
         a[0].start()
         a.wait_ready().ok("wait", "vm", "web", "--for=running")

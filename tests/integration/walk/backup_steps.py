@@ -7,7 +7,7 @@ import checks
 import restic
 from expected import SLOTS, Copy, Disk, Vm
 from rig import Mismatch
-from snapshot_steps import check_copy, roll_back
+from snapshot_steps import check_and_delete, check_copy, roll_back
 from step import Refused
 from steps import POOLS, a_disk, operation, power_off, restart, revive_all, undelete_to
 
@@ -136,6 +136,32 @@ def undelete_renamed(s):
 @operation
 def backup_restore_from_target(s):
     check_restore(s, s.world.backups.get(s.slot), "--vm", s.slot.name, "--as", "clone")
+
+
+def check_owners(s, owner):
+    """The slot's snapshot and newest backup must be marked, unless they were taken of `owner`, which has its name."""
+    listed = [(s.world.backups.get(s.slot), s.rig.read("backup", "list", *s.slot.words)["backups"][-1:]),
+              (s.world.snapshots.get(s.slot), [one for one in s.rig.read("snapshot", "list")["snapshots"]
+                                               if one["tenant"] == s.slot.tenant and one["snapshot_of"] == s.slot.name
+                                               and one["name"].endswith(f"{s.slot.name}@s")])]
+    for copy, found in listed:
+        if copy and found and found[0]["earlier_vm"] != (copy.of is not owner):
+            raise Mismatch("a snapshot or backup has the wrong owner", found)
+
+
+@operation
+def backup_restore_deleted(s):
+    """A VM that returns under its own name has its backups and snapshots again, unlike a new VM with that name."""
+    revive_all(s)
+    if not (backup := s.world.backups.get(s.slot)):
+        raise Refused
+    if s.vm:
+        check_owners(s, s.vm)
+        return
+    s.attempt("backup", "restore", "--vm", *s.slot.words,
+              may=[backup.of.network == "lab" and "network 'lab'", backup.group and "no node can", "already exists"])
+    check_owners(s, backup.of)
+    check_and_delete(s, backup, s.slot)
 
 
 @operation

@@ -346,9 +346,11 @@ std::vector<std::string> notes_of(const pb::StoreReport& report, const invocatio
 std::string backups_text(const pb::StoreReport& report) {
   text_table table({"TAKEN", "STATE", ">SIZE", "CONSISTENCY", "POLICY", "CLUSTER", "STORE"});
   for (const auto& b : report.backups())
-    table.add({format_utc(b.taken_ms()), backup_state_of(b), format_size(b.bytes()),
-               consistency_of(b), dash_if(b.policy().empty(), printable(b.policy())),
-               store_cluster_text(b.store()), printable(store_location(b.store()))});
+    table.add({format_utc(b.taken_ms()),
+               backup_state_of(b) + (b.is_of_earlier_vm() ? ",earlier-vm" : ""),
+               format_size(b.bytes()), consistency_of(b),
+               dash_if(b.policy().empty(), printable(b.policy())), store_cluster_text(b.store()),
+               printable(store_location(b.store()))});
   return table.str();
 }
 
@@ -404,6 +406,7 @@ json stored_backup_json(const pb::StoredBackup& b) {
        {"incremental", b.has_layers()},
        {"damaged", b.damaged()},
        {"local", b.is_local()},
+       {"earlier_vm", b.is_of_earlier_vm()},
        {"omitted_disks", std::vector(b.omitted_disks().begin(), b.omitted_disks().end())},
        {"copy_node", b.copy().node()},
        {"copy_arrived_ms", b.copy().arrived_ms()}},
@@ -415,6 +418,9 @@ json store_report_json(const command_result& r, const invocation* inv) {
   auto out = list_json("stores", report.stores(), store_json);
   out.update(list_json("backups", report.backups(), stored_backup_json));
   out["notes"] = notes_of(report, inv);
+  out.update(list_json("unread_targets", report.unread(), [](const pb::StoreReport::Unread& one) {
+    return json{{"target", one.url()}, {"message", one.message()}};
+  }));
   return out;
 }
 

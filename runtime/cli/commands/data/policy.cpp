@@ -88,6 +88,10 @@ constexpr std::array shared_flags{
               .help = "backup target: s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /DIRECTORY "
                       "that is shared by all hosts"},
     secrets_flag,
+    flag_spec{.name = "--merge-secrets",
+              .help = "replace only the secrets that --secrets contains, such as one key, and keep "
+                      "the target's other ones",
+              .level = merged_secrets_level},
     flag_spec{
         .name = "--init",
         .help = "start over on a target that has lost its backups; make sure that it is mounted"},
@@ -289,6 +293,9 @@ tl::expected<pb::Command, error> policy_command_of(const invocation& i) {
     *policy.mutable_keep() = keep_rules_of(policy);
   policy.set_name(i.args[0]);
   if (!is_new) command.set_tenant(i.value("--tenant").value_or(""));
+  if (i.has("--merge-secrets") && !i.has("--secrets"))
+    return refuse("--merge-secrets needs --secrets");
+  change.set_merges_secrets(i.has("--merge-secrets"));
   if (i.has("--pause") && i.has("--resume"))
     return refuse("--pause and --resume cannot be combined");
   if (i.has("--pause") || i.has("--resume")) change.add_fields(P::kPausedFieldNumber);
@@ -427,14 +434,16 @@ class target_check final : public procedure {
     given_ = parse_target(target->url(), target->secrets()).value_or(backup_target{});
     pb::StoreErrand store_request;
     *store_request.mutable_target() = *target;
+    if (change().merges_secrets()) store_request.set_merges_for(inv_.args[0]);
     if (is_following(policy_)) {  // a contact would write to the target
       store_request.mutable_list();
       return target_request_.start(std::move(store_request));
     }
     // A known target that is empty is probably not mounted. A passphrase that was meant for a shell
     // may open an existing target, but never encrypts a new one.
-    may_create_ = (!is_known_ || inv_.has("--init")) && !given_.is_meant_for_shell;
-    store_request.mutable_contact()->set_may_create(may_create_ && !inv_.has("--dry-run"));
+    const bool may_create = (!is_known_ || inv_.has("--init")) && !given_.is_meant_for_shell;
+    store_request.mutable_contact()->set_may_create(may_create && !inv_.has("--dry-run"));
+    store_request.mutable_contact()->set_is_dry_run(may_create && inv_.has("--dry-run"));
     return target_request_.start(std::move(store_request));
   }
 
@@ -459,7 +468,6 @@ class target_check final : public procedure {
 
   task::step on_contact(command_result got, task_clock now) {
     const bool is_empty = got.failure.code == errc::not_found;
-    if (is_empty && may_create_ && inv_.has("--dry-run")) return send_command(now);
     if (!got.ok() && is_empty && given_.is_meant_for_shell)
       return finish_with(
           refuse("--secrets: a new target cannot have a secret with shell syntax",
@@ -471,6 +479,7 @@ class target_check final : public procedure {
     const bool is_created = got.answer->store_report().created();
     change().set_emptied(is_created && is_known_);
     change().set_is_local(got.answer->store_report().is_local());
+    change().mutable_policy()->set_is_target_new(is_created && inv_.has("--dry-run"));
     auto next = send_command(now);
     if (inv_.has("--init") && !is_created)
       next.note = "--init had no effect: the target is not empty";
@@ -499,7 +508,6 @@ class target_check final : public procedure {
   target_request target_request_;
   backup_target given_;    // empty without --secrets
   bool is_known_ = false;  // the cluster has used the target before
-  bool may_create_ = false;
   bool is_proposed_ = false;
 };
 

@@ -20,6 +20,7 @@
 #include "runtime/cli/commands/data/policy.hpp"
 #include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/describe/restores.hpp"
 
 namespace blixard::cli {
 namespace {
@@ -438,6 +439,8 @@ json followed_json(const pb::Cover& c) {
           {"fetched_bytes", c.read_bytes()},
           {"always_full", is_always_full(c)},
           {"outdated", followed.is_outdated()},
+          {"test_owed", c.test_owed()},
+          {"untestable", describe::why_untestable(c)},
           {"note", standby_note(c)}};
 }
 
@@ -509,6 +512,7 @@ json policy_json(const P& p) {
        {"expect", p.expect()},
        {"paused", p.paused()},
        {"lacks_secrets", p.lacks_secrets()},
+       {"new_target", p.is_target_new()},
        {"warnings", warnings_json(idle_settings_warning(p))},
        {"last_ms", p.due_ms()},
        {"next_ms", p.next_ms()},

@@ -8,6 +8,7 @@
 #include "runtime/backups/archive/restore_plan.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/describe/backup_choice.hpp"
 
 namespace blixard::cli {
 
@@ -35,7 +36,9 @@ tl::expected<chosen_backup, error> chosen_backup::of(const command_result& liste
 }
 
 restore_trial::restore_trial(pb::BackupFetch wanted, const chosen_backup& from)
-    : wanted_(std::move(wanted)), manifest_(from.manifest) {
+    : wanted_(std::move(wanted)),
+      manifest_(from.manifest),
+      is_of_earlier_vm_(from.backup.is_of_earlier_vm()) {
   wanted_.set_store(from.backup.store().path());
   wanted_.set_taken(format_utc(from.backup.taken_ms()));
   if (from.backup.has_copy()) {
@@ -71,6 +74,8 @@ command_result restore_trial::result_of(const pb::TrialResults::One& tried) cons
   const auto differences = archive::describe_restore(manifest_, *command_, *answer);
   answer->clear_warnings();
   answer->add_warnings("the backup was taken " + format_utc(manifest_.taken_ms));
+  if (is_of_earlier_vm_ && !command_->has_former())
+    answer->add_warnings(describe::earlier_vm_warning);
   if (!differences.empty()) answer->add_warnings(differences);
   return out;
 }

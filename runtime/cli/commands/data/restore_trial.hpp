@@ -36,6 +36,7 @@ class restore_trial {
  private:
   pb::BackupFetch wanted_;
   archive::manifest manifest_;
+  bool is_of_earlier_vm_;
   tl::expected<pb::BackupReturn, error> command_;
 };
 

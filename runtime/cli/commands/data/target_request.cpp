@@ -71,7 +71,10 @@ tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string
   out.set_url(target->url);
   if (!file) return out;
   const auto secrets = secrets_in(i, *file, *target);
-  const auto parsed = secrets.and_then([&](const auto& text) { return parse_target(*url, text); });
+  const auto parsed = secrets.and_then([&](const std::string& text) {
+    return i.has("--merge-secrets") ? merge_secrets({}, text).map([](const auto&) {})
+                                    : parse_target(*url, text).map([](const auto&) {});
+  });
   if (!parsed) return build::at_flag(secrets_flag.name, parsed.error());
   out.set_secrets(*secrets);
   return out;

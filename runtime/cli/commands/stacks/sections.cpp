@@ -17,7 +17,7 @@ using object_ref = pb::ObjectRef;
 /// Flags that say how to create an object, but not what it is.
 constexpr auto action_flags = std::to_array<std::string_view>(
     {"--like", "--if-missing", "--cold", "--stopped", "--no-tpm", "--new-tpm", "--on-node",
-     "--sums", "--init", "--existing-user"});
+     "--sums", "--init", "--merge-secrets", "--existing-user"});
 
 struct section_row {
   object_kind kind;

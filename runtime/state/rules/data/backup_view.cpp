@@ -14,7 +14,7 @@ namespace {
 using sample = std::optional<std::int64_t>;
 
 sample last_success_seconds(const pb::Cover& row) {
-  return row.good_id() != 0 ? sample{row.good_ms() / 1000} : std::nullopt;
+  return row.good_ms() != 0 ? sample{row.good_ms() / 1000} : std::nullopt;
 }
 
 sample missing_since(const pb::Cover& row) {

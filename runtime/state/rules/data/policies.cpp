@@ -12,6 +12,7 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/retention.hpp"
 #include "messages/domain/run_limit.hpp"
+#include "runtime/base/text/backup_target.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/text.hpp"
@@ -212,9 +213,18 @@ void forget_backups_on(const command_context& w, const std::string& url) {
 /// Validates and stores the policy, along with the target's secrets if the command has any.
 void store_policy(const command_context& w, P policy, const pb::PolicySet& request,
                   pb::Answer& answer) {
-  const auto& secrets = request.secrets();
+  auto secrets = request.secrets();
   if (auto problem = policy_error(policy); !problem.empty())
     return refuse(answer, errc::invalid_argument, std::move(problem));
+  if (w.level() >= merged_secrets_level && request.merges_secrets() && !secrets.empty()) {
+    pb::BackupTarget given;
+    given.set_url(policy.url());
+    given.set_secrets(secrets);
+    auto merged = merge_with_stored_secrets(w.tables, policy.name(), given);
+    if (!merged)
+      return refuse(answer, merged.error().code, merged.error().message, merged.error().hint);
+    secrets = std::move(*merged);
+  }
   if (secrets.size() > secrets_max_bytes || (!secrets.empty() && policy.url().empty()))
     return refuse(answer, errc::invalid_argument,
                   "--secrets is only for backups, and can be at most 16 KiB");
@@ -240,6 +250,9 @@ void store_policy(const command_context& w, P policy, const pb::PolicySet& reque
   record_change(w, policy);
   const auto url = policy.url();
   answer_and_store(w, std::move(policy), answer);
+  if (w.level() >= safe_backups_level)
+    answer.mutable_policies()->mutable_items(0)->set_is_target_new(
+        request.policy().is_target_new());
   if (w.level() >= policy_checks_level && request.emptied()) forget_backups_on(w, url);
 }
 
@@ -515,6 +528,20 @@ void forget_target(const command_context& w, const std::string& url, pb::Answer&
 
 std::string_view tenant_of(const pb::Policy& policy) noexcept {
   return policy.tenant() == everywhere ? std::string_view{} : std::string_view{policy.tenant()};
+}
+
+tl::expected<std::string, error> merge_with_stored_secrets(const machine::tables& t,
+                                                           const std::string& policy_name,
+                                                           const pb::BackupTarget& given) {
+  const auto& targets = std::get<target_table>(t.all);
+  const auto* policy = std::get<policy_table>(t.all).find(policy_name);
+  const auto* stored = policy != nullptr && policy->url() == given.url()
+                           ? target_of_policy(targets, *policy)
+                           : targets.find(given.url());
+  return merge_secrets(stored != nullptr ? stored->secrets() : "", given.secrets())
+      .and_then([&](const std::string& merged) {
+        return parse_target(given.url(), merged).map([&](const backup_target&) { return merged; });
+      });
 }
 
 const pb::BackupTarget* target_of_policy(const target_table& all, const pb::Policy& policy) {

@@ -113,6 +113,10 @@ struct next_run {
 [[nodiscard]] std::uint64_t node_for_vm(const inventory& in, const image_table& images,
                                         const pb::Vm& vm, const pb::Cover& row);
 
+/// Returns the given secrets, completed by those that the policy would use for that target. The
+/// policy need not exist yet. Errors: invalid_argument.
+[[nodiscard]] tl::expected<std::string, error> merge_with_stored_secrets(
+    const machine::tables& t, const std::string& policy_name, const pb::BackupTarget& given);
 /// Returns the policy's target, whose secrets may be the policy's own. Null if there are none.
 [[nodiscard]] const pb::BackupTarget* target_of_policy(const target_table& all,
                                                        const pb::Policy& policy);

@@ -46,6 +46,16 @@ void emit_policy_event(const command_context& w, const pb::Policy& policy, reaso
   emit_event(w, {"policy", tenant_of(policy), policy.name()}, std::move(why));
 }
 
+/// Until its first run, a restored VM's last good backup is the one that it came from.
+void count_restored_backup(const pb::Policy& policy, const pb::Vm& vm, pb::Cover& row) {
+  if (!vm.has_origin() || row.good_id() != 0) return;
+  const auto& origin = vm.origin();
+  const bool counts = policy.action() == pb::Policy::BACKUP && origin.url() == policy.url() &&
+                      policy.url_index() < vm.created_index();
+  row.set_good_ms(counts ? origin.taken_ms() : 0);
+  row.set_is_local(counts && origin.is_local() && !policy.accepts_local_target());
+}
+
 /// Resets the row if its last backup went to a previous target, since the new target has none.
 void forget_former_target(const pb::Policy& policy, pb::Cover& row) {
   if (row.good_id() == 0 || row.good_id() > policy.url_index()) return;
@@ -173,6 +183,7 @@ class sweeper : command_context {
       return covers_.erase(cover_key(key_of_policy(policy_), vm != nullptr ? vm->id() : 0));
     auto row = coverage_row_for(*this, policy_, vm);
     forget_former_target(policy_, row);
+    if (vm != nullptr) count_restored_backup(policy_, *vm, row);
     if (policy_.accepts_local_target()) row.clear_is_local();
     const bool chooses_test = performs_actions_ && (!sweep_.is_repeat() || sweep_.asked() != 0);
     if (chooses_test || !policy_.tests()) row.clear_test_owed();
@@ -360,6 +371,7 @@ pb::Cover coverage_row_for(const command_context& w, const pb::Policy& policy, c
   row.set_vm_id(vm->id());
   row.set_tenant(vm->spec().tenant());
   row.set_vm(vm->spec().name());
+  count_restored_backup(policy, *vm, row);
   return row;
 }
 

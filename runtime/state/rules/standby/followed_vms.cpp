@@ -11,6 +11,7 @@
 #include "messages/domain/retention.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/describe/restores.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/rules/data/policies.hpp"
@@ -121,7 +122,7 @@ void request_tests(const pb::Policy& policy, std::vector<pb::Cover>& rows) {
   const auto& sweep = policy.sweep();
   pb::Cover* oldest = nullptr;
   for (auto& row : rows) {
-    if (row.good_id() == 0 || row.followed().is_disk() || row.followed().is_outdated()) continue;
+    if (!describe::why_untestable(row).empty()) continue;
     if (sweep.options().test()) row.set_test_owed(true);
     if (oldest == nullptr || tested_ms(row) < tested_ms(*oldest)) oldest = &row;
   }

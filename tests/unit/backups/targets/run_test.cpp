@@ -11,6 +11,7 @@
 
 #include "messages/domain/retention.hpp"
 #include "messages/limits.hpp"
+#include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/targets/catalog.hpp"
 #include "runtime/backups/targets/service.hpp"
 #include "runtime/backups/targets/store.hpp"
@@ -310,6 +311,51 @@ TEST_F(runs, deleting_the_only_backup_prunes_the_repository_only_if_the_vm_is_de
   info.vm_id = 0;  // the VM is deleted, so no later run will prune
   ASSERT_TRUE(execute_target_request(request, info, {}));
   EXPECT_THAT(calls(), testing::AllOf(HasSubstr(" prune\n"), testing::EndsWith("--tag emptied\n")));
+}
+
+TEST_F(runs, a_restored_vm_owns_the_backups_with_its_identity_and_keeps_the_newest) {
+  const auto path = path_of_vm(0, "default", "web", 7);
+  restic(R"("catalog snapshots"*) echo '[{"id":"c1","tags":["store=)" + path + R"("]}]' ;;
+            *" dump"*) cat manifest ;;)");
+  archive::manifest about;
+  about.files.emplace_back();
+  about.had.set_uuid(std::string(16, 'u'));
+  about.had.mutable_origin()->set_identity(std::string(16, 'i'));
+  ASSERT_TRUE(write_file(directory / "manifest", archive::text_of(about), false));
+  ASSERT_TRUE(write_file(
+      directory / "listed",
+      R"([{"id":"a1","tags":["good","taken=1"]},{"id":"a2","tags":["good","taken=2"]}])", false));
+  pb::StoreErrand request;
+  request.mutable_list()->set_vm("web");
+  target_request_info info;
+  info.targets = {work.target};
+  info.vm_id = 8;
+  for (const char identity : {'u', 'i'}) {
+    info.identity = std::string(16, identity);
+    EXPECT_EQ(execute_target_request(request, info, {})->backups(1).is_of_earlier_vm(),
+              identity != 'i');
+  }
+  request.mutable_remove()->set_vm("web");
+  request.mutable_remove()->set_all(true);
+  const auto deleted = execute_target_request(request, info, {}).value().backups();
+  ASSERT_EQ(deleted.size(), 1);
+  EXPECT_EQ(deleted[0].id(), "a1");
+}
+
+TEST_F(runs, only_a_limited_number_of_repositories_is_read_for_their_identity) {
+  std::vector<pb::StoredBackup> all(compared_stores_max + 1);
+  for (std::uint64_t id = 10; auto& one : all) {
+    one.set_good(true);
+    one.mutable_store()->set_path(path_of_vm(0, "default", "web", ++id));
+  }
+  archive::manifest about;
+  about.files.emplace_back();
+  about.had.set_uuid(std::string(16, 'u'));
+  ASSERT_TRUE(write_file(directory / "manifest", archive::text_of(about), false));
+  restic(R"(*" dump"*) cat manifest ;;)");
+  mark_earlier_vms(target(), 0, 8, about.had.uuid(), {}, all);
+  EXPECT_TRUE(all.front().is_of_earlier_vm());
+  EXPECT_EQ(std::ranges::count_if(all, &pb::StoredBackup::is_of_earlier_vm), 1);
 }
 
 TEST_F(runs, deleting_all_backups_of_a_vm_keeps_those_that_may_be_its_last_sound_one) {

@@ -31,6 +31,21 @@ TEST(target, is_translated_to_a_restic_repository) {
     EXPECT_EQ(repository_of(check_target_url(url).value(), "a/web.1"), repository);
 }
 
+TEST(target, merged_secrets_replace_only_what_is_given) {
+  const std::string authority = "-----BEGIN CERTIFICATE-----\nAA\n-----END CERTIFICATE-----\n";
+  const std::string stored =
+      "RESTIC_PASSWORD='it's #1 $HOME'\nAWS_ACCESS_KEY_ID=a\n"
+      "AWS_SECRET_ACCESS_KEY=old\nnas ssh-ed25519 AAAA\n" +
+      authority;
+  const auto merged = merge_secrets(stored, "AWS_SECRET_ACCESS_KEY=new\nAWS_ACCESS_KEY_ID=''");
+  const auto now = parse_target("s3://host/bucket", merged.value()).value();
+  EXPECT_EQ(now.passphrase, "it's #1 $HOME");
+  EXPECT_EQ(now.access_key + " " + now.secret_key, "a new");
+  EXPECT_EQ(now.authority, authority);
+  EXPECT_EQ(now.known_hosts, "* ssh-ed25519 AAAA\n");
+  EXPECT_THAT(merge_secrets(stored, "hush").error().message, Not(HasSubstr("hush")));
+}
+
 TEST(target, an_ambiguous_or_unsafe_url_is_rejected) {
   for (const auto* url : {"", "/", "backups", "rest:http://host/", "s3://host", "s3:///bucket",
                           "s3://host:0/b", "sftp://host/dir", "sftp://me@-oProxyCommand/dir",

@@ -150,6 +150,48 @@ TEST_F(policy_defaults, a_local_target_is_not_good_until_that_very_target_is_acc
   EXPECT_FALSE(listed().items(0).is_target_local());
 }
 
+TEST_F(policy_defaults, the_backup_that_a_vm_came_from_counts_on_its_own_target) {
+  of_all();
+  const auto restore = [this](const std::string& name, const std::string& origin) {
+    must("vm_create { spec { name: '" + name + "' disk_bytes: 1048576 } restored { uuid: '" +
+         std::string(16, name[0]) + "' origin { taken_ms: 5000 " + origin + " } } }");
+    return cover(name);
+  };
+  EXPECT_EQ(restore("db", "url: '/t'").standing(), pb::Cover::GOOD);
+  EXPECT_EQ(cover("db").good_ms(), 5000);
+  EXPECT_EQ(restore("near", "url: '/t' is_local: true").standing(), pb::Cover::LOCAL);
+  EXPECT_EQ(restore("web", "url: '/other'").standing(), pb::Cover::NEVER);
+  must("policy_set { emptied: true policy { name: 'p' } }");
+  EXPECT_EQ(cover("db").standing(), pb::Cover::NEVER);
+}
+
+TEST_F(policy_defaults, a_merged_secret_keeps_the_others_and_must_complete_them) {
+  must(
+      "policy_create { secrets: "
+      "'RESTIC_PASSWORD=p\\nAWS_ACCESS_KEY_ID=a\\nAWS_SECRET_ACCESS_KEY=b' "
+      "policy { name: 'p' zone: 'UTC' url: 's3://host/bucket' keep { days: 7 } } }");
+  const std::string merge = "policy_set { merges_secrets: true secrets: 'AWS_SECRET_ACCESS_KEY=c' ";
+  must(merge + "policy { name: 'p' } }");
+  EXPECT_EQ(f.sm.policies().targets().at(0).secrets(),
+            "RESTIC_PASSWORD='p'\nAWS_ACCESS_KEY_ID='a'\nAWS_SECRET_ACCESS_KEY='c'\n");
+  EXPECT_THAT(
+      execute(merge + "fields: 10 policy { name: 'p' url: 's3://other/bucket' } }").message(),
+      HasSubstr("no passphrase"));
+}
+
+TEST_F(policy_defaults_at_level_5, older_snapshots_get_their_vms_identity_with_the_level) {
+  must("vm_create { uuid: '0123456789abcdef' spec { name: 'db' disk_bytes: 1048576 } }");
+  must("image_add { node: 1 image { name: 'db@old' files { hash: '" + std::string(32, 'h') +
+       "' disk_bytes: 1 format: 'raw' } source { vm: 'db' vm_id: " +
+       std::to_string(f.vm("db").id()) + " } } }");
+  const auto identity = [this] {
+    return query("image_list {}").images().items(0).source().identity();
+  };
+  EXPECT_EQ(identity(), "");
+  must("cluster_level { level: " + std::to_string(origin_level) + " }");
+  EXPECT_EQ(identity(), "0123456789abcdef");
+}
+
 TEST_F(policy_defaults_at_level_5, an_existing_policy_gets_the_defaults_with_the_level) {
   detached_disk();
   replicated_vm("db");
