@@ -14,7 +14,8 @@ set_tests_properties(qemu_vm_test PROPERTIES TIMEOUT 1500 COST 100)
 
 set(environment BLIXARD_BIN=$<TARGET_FILE:blixard> BLIXARD_FAILING_DISK=$<TARGET_FILE:blixard_failing_disk>)
 # These have only long cases, and shorter tests cover their features.
-set(full api/fuzz_test api/operations_test page/add_host_test page/backups_test
+set(full api/fuzz_test api/operations_test page/add_host_test page/backups_test page/identity_test
+  page/targets_test
   cluster/kill_test disks/sqlite_test disks/storm_test host/kernel_test host/kvm_test host/maintenance_test
   package/distribution_test package/first_vm_test package/month_test page/operations_test stores/released_test
   stores/site_test stores/suspect_test vm/away_test vm/cloud_init_test vm/identity_test vm/lan_test vm/service_test

@@ -63,3 +63,12 @@ def s3(case, target, keys):
                    "--cache-dir", case.directory / "cache", "--auth-key", keys,
                    "--cert", certificate, "--key", key)
     return server, port, certificate.read_text()
+
+
+def with_other_keys(case, server, keys):
+    """Restarts a server of s3() so that it accepts only these keys. Returns the new process."""
+    command = list(server.args)
+    command[command.index("--auth-key") + 1] = keys
+    server.kill()
+    server.wait()
+    return serve(case, int(command[command.index("--addr") + 1].split(":")[1]), *command)

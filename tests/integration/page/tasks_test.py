@@ -113,7 +113,7 @@ class Tasks(TaskCase):
             self.blixard(f"disk attach logs db --tenant {tenant}")
             newer = self.demo.vm(vm)["disks"][1]["id"]
             self.close_toasts()
-            b.click("Actions", "[aria-label=Snapshots] summary")
+            b.click("Actions for before-update")
             b.click("Roll back")
             b.sees("db is shut down and started again.*system disk of VM .*db loses", ".consequences")
             b.sees("left unchanged: logs", ".dry-run")

@@ -46,7 +46,7 @@ export const progressOf = matches => allTasks()?.filter(matches).slice(0, 1).map
 
 const taskRow = task => h('li', { key: task.key },
   h('div',
-    badge('busy', 'spinner', h('b', capitalize(withNodeNames(task.what)))),
+    badge(task.idle ? 'idle' : 'busy', task.idle ? 'clock' : 'spinner', h('b', capitalize(withNodeNames(task.what)))),
     h('small', [task.by && `by ${task.by}`, task.since_ms && `for ${duration(now() - task.since_ms)}`]
       .filter(Boolean).join(', ')),
     task.waits.map(wait => h('p.muted', messageView(wait.text)))),

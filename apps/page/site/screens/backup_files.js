@@ -10,7 +10,7 @@ import { progressOf } from '../components/tasks.js';
 import { timeText, timeView } from '../components/time.js';
 import { badge, emptyNote, withNote } from '../components/widgets.js';
 import { change, download } from '../data/api.js';
-import { backupsLink, backupsOf, filesLink } from '../data/backups.js';
+import { backupsLink, backupsOf, choiceText, filesLink } from '../data/backups.js';
 import { fullName, vmParams } from '../data/cluster.js';
 import { commandLine } from '../data/commands.js';
 import { clock, number, size } from '../lib/format.js';
@@ -64,10 +64,10 @@ const waiting = ({ tenant, name }, path) => h('div.empty', { role: 'status' },
   progressOf(task => task.kind === 'browse' && task.vm === name && task.tenant === tenant));
 
 function timeChoice(vm, taken, linkTo) {
-  const times = backupsOf(vm).value?.backups.map(backup => backup.taken_ms).toReversed();
+  const backups = backupsOf(vm).value?.backups.toReversed();
   const onchange = ({ target }) => navigate(linkTo({ taken: target.value }));
-  return times && taken && h('div.buttons', h('select', { 'aria-label': 'Backup', value: taken, onchange },
-    times.map(ms => h('option', { value: clock(ms) }, timeText(ms)))));
+  return backups && taken && h('div.buttons', h('select', { 'aria-label': 'Backup', value: taken, onchange },
+    backups.map(one => h('option', { value: clock(one.taken_ms) }, choiceText(one, timeText(one.taken_ms))))));
 }
 
 function breadcrumbs(path, linkTo) {

@@ -2,15 +2,14 @@
 import { browseAction, restoreAction } from '../actions/vm.js';
 import { action, actionButton } from '../components/buttons.js';
 import { objectHeading } from '../components/heading.js';
-import { messageView } from '../components/message.js';
 import { notifyDone } from '../components/run.js';
 import { listCard } from '../components/table.js';
+import { targetNotes } from '../components/target_notes.js';
 import { taskCard } from '../components/tasks.js';
 import { relativeText } from '../components/time.js';
-import { badge, emptyNote, tags, withNote } from '../components/widgets.js';
-import { backupsOf, doubtAbout } from '../data/backups.js';
+import { badge, tags, withNote } from '../components/widgets.js';
+import { backupsOf, doubtAbout, subjectOf } from '../data/backups.js';
 import { fullName, tasks, vmParams } from '../data/cluster.js';
-import { cachedQuery } from '../data/query.js';
 import { clock, size } from '../lib/format.js';
 import { link, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
@@ -22,12 +21,11 @@ const OMITTED = ['tenant', 'from', 'secrets', 'all', 'label', 'others_are_off'];
 export function backupHistory(tenant, name) {
   const vm = { tenant, name };
   const entry = backupsOf(vm);
-  const existing = cachedQuery('vm show', { ...vmParams(vm), fields: 'policies' });
-  const isGone = existing.failure?.code === 'not_found';
-  const newest = entry.value?.backups.findLast(backup => !doubtAbout(backup));
+  const subject = subjectOf(vm);
+  const isGone = Boolean(subject) && !subject.vm;
   const buttons = [
     entry.value?.backups.length > 0 && [actionButton(browseAction(vm), ''), actionButton(restoreAction(vm), '')],
-    existing.value?.policies.some(policy => policy.do === 'backup') && actionButton(onVm(vm, 'Back up now',
+    subject?.vm?.policies.some(policy => policy.do === 'backup') && actionButton(onVm(vm, 'Back up now',
       'backup run', { button: 'Back up' }), ''),
     tasks()?.some(task => task.kind === 'attach' && task.vm === name && task.tenant === tenant) &&
       actionButton(onVm(vm, 'Detach the backup', 'backup detach'), ''),
@@ -36,9 +34,9 @@ export function backupHistory(tenant, name) {
     title: `Backups of ${fullName(vm)}`,
     content: [
       objectHeading({ title: 'Backups', href: link(['backups']) }, fullName(vm), h('p.subtitle.muted',
-        entry.value && (newest ? `Last good backup: ${relativeText(newest.taken_ms)}.`
-          : 'No backup is known to be good.'),
-        isGone ? ' The VM does not exist.' : h('a', { href: vmLink(vm) }, 'Open the VM')), h('div.buttons', buttons)),
+        entry.value && lastGoodText(entry.value.backups), ' ', subject && subjectView(subject)),
+      h('div.buttons', buttons)),
+      targetNotes(entry.value),
       taskCard(tasks()?.filter(task => task.vm === name && task.tenant === tenant)),
       listCard({
         title: 'Backups',
@@ -53,12 +51,22 @@ export function backupHistory(tenant, name) {
         },
         nameOf: takenOf,
         actions: backup => backupActions(vm, backup, isGone),
-        empty: 'No target has a backup of this VM.',
+        empty: 'No target has a backup with this name.',
       }, entry, list => list.backups.toReversed()),
-      entry.value?.notes.map(note => emptyNote(messageView(note))),
     ],
   };
 }
+
+function lastGoodText(backups) {
+  const own = backups.filter(backup => !backup.earlier_vm);
+  const newest = own.findLast(backup => !doubtAbout(backup));
+  if (newest) return `Last good backup: ${relativeText(newest.taken_ms)}.`;
+  return own.length || !backups.length ? 'No backup is known to be good.'
+    : 'It has no backups of its own: these are of an earlier VM with this name.';
+}
+
+const subjectView = ({ vm, disk }) => vm ? h('a', { href: vmLink(vm) }, 'Open the VM')
+  : disk ? h('a', { href: link(['storage']) }, 'This is a detached disk') : 'No VM or disk has this name now.';
 
 const backupState = backup =>
   doubtAbout(backup) ? badge('warn', 'warning', doubtAbout(backup)) : badge('good', 'check', 'good');
@@ -71,7 +79,8 @@ const onVm = (vm, title, command, options = {}, flags = {}) => action(title, com
 
 function backupActions(vm, backup, isGone) {
   const taken = takenOf(backup);
-  const item = (title, command, options = {}) => onVm(vm, title, command, options, { taken });
+  const of = `the backup of ${fullName(vm)} from ${clock(backup.taken_ms)}`;
+  const item = (title, command, options = {}) => onVm(vm, title, command, { of, ...options }, { taken });
   return [
     browseAction(vm, clock(backup.taken_ms)),
     restoreAction(vm, clock(backup.taken_ms)),
@@ -87,6 +96,6 @@ function backupActions(vm, backup, isGone) {
       done: ({ reason, note }, line) => notifyDone(`The backup test passed: ${reason}${note && `; ${note}`}`, line),
     }),
     backup.protected ? item('Unprotect', 'backup unprotect') : item('Protect', 'backup protect'),
-    item('Delete', 'backup delete', { text: `This is the backup of ${clock(backup.taken_ms)}.` }),
+    item('Delete', 'backup delete'),
   ];
 }

@@ -6,6 +6,7 @@ import { issueCard, statusHeading, tabs } from '../components/heading.js';
 import { messageView } from '../components/message.js';
 import { notifyDone } from '../components/run.js';
 import { listCard, vmCard } from '../components/table.js';
+import { otherNotes } from '../components/target_notes.js';
 import { taskCard } from '../components/tasks.js';
 import { relativeText, timeView } from '../components/time.js';
 import { badge, emptyNote, stateBadge, tags, withNote } from '../components/widgets.js';
@@ -18,7 +19,9 @@ import { allOf, screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, hasRole, homeTenant } from '../data/permissions.js';
 import { cachedQuery } from '../data/query.js';
 import { plural, size } from '../lib/format.js';
+import { currentRoute, link } from '../lib/route.js';
 import { h } from '../lib/view.js';
+import { openTargetSecrets } from '../tasks/index.js';
 import { standbyTab } from './standby.js';
 import { testBadges } from './vm_backups.js';
 
@@ -50,11 +53,13 @@ export function backupsScreen() {
   const coverage = backupCoverage();
   const current = [...coverage?.values() ?? []].filter(covers => covers.some(({ state }) => state === 'good')).length;
   const problems = screenIssues('backups');
-  const issues = allOf(problems, coverage && [!problems?.length && !coverage.size && countVmsWithDisks() && NO_POLICY]);
+  const lacksPolicy = coverage &&
+    [!problems?.length && !coverage.size && !coverage.isPartial && countVmsWithDisks() && NO_POLICY];
+  const issues = allOf(problems, lacksPolicy, currentRoute().query.tab === 'targets' ? targetIssues() : []);
   return {
     title: 'Backups',
     content: [
-      statusHeading(issues, countVmsWithDisks() ? 'No backup is late' : 'There is nothing to back up',
+      statusHeading(issues, countVmsWithDisks() ? 'No backup is late' : 'No VM has a disk to back up',
         coverage ? `${plural(current, 'VM has', 'VMs have')} a current backup` : '',
         actionButton(setUpBackupsAction(), ''), actionButton(uploadBackup(), '')),
       issueCard(issues),
@@ -62,6 +67,16 @@ export function backupsScreen() {
       tabs({ VMs: () => lastBackups(coverage), Policies: policyTable, Targets: stores, ...standbyTab() }),
     ],
   };
+}
+
+const storesQuery = () => cachedQuery('backup list', { timeout: 60 }, TARGET_QUERY);
+
+/** If no target can be read, the list itself fails. */
+function targetIssues() {
+  const { value, failure } = storesQuery();
+  if (failure) return [{ state: 'warning', name: 'The backups cannot be listed', text: failure.message }];
+  return value?.unread_targets.map(({ target, message }) =>
+    ({ state: 'warning', name: `The target ${target} cannot be read`, text: message }));
 }
 
 function lastGood(cover) {
@@ -76,12 +91,12 @@ function lastGood(cover) {
 
 function lastBackups(coverage) {
   const covers = vm => coverage?.get(fullName(vm)) ?? [];
-  return vmCard({
+  return [vmCard({
     title: 'VMs with disks',
     columns: {
       VM: vm => h('a', { href: backupsLink(vm) }, fullName(vm)),
       'Last good backup': vm => covers(vm).length ? covers(vm).map(lastGood)
-        : coverage && stateBadge(stateWithoutPolicy(vm)),
+        : coverage && stateBadge(stateWithoutPolicy(vm, coverage)),
       Policy: vm => covers(vm).map(cover => h('p', cover.policy)),
       'Restore test': vm => covers(vm).flatMap(testBadges).map(one => h('p', one)),
     },
@@ -89,7 +104,9 @@ function lastBackups(coverage) {
     actions: vm => !covers(vm).length ? [coverage && setUpBackupsAction(vm)] : [browseAction(vm), restoreAction(vm),
       taskAction('Back up now', 'backup run', ['operator', vm.tenant], () => backUp(vm))],
     empty: 'No VM has a disk.',
-  }, { terms: 'has:disk', fields: 'name,tenant,labels' });
+  }, { terms: 'has:disk', fields: 'name,tenant,labels' }),
+  emptyNote('The backups of deleted VMs and of detached disks are under ',
+    h('a', { href: link(['backups'], { tab: 'targets' }) }, 'Targets'), '.')];
 }
 
 /** Returns what has failed or was skipped. The list of policies has only the first few such VMs of each. */
@@ -112,7 +129,8 @@ function policyStatus(policy) {
   ];
 }
 
-function policyActions({ name, tenant, paused, do: what }) {
+function policyActions(policy) {
+  const { name, tenant, paused, do: what } = policy;
   const item = (title, command, options = {}, flags = {}) =>
     action(title, command, ['admin', tenant],
       { of: name, targets: [{ name, tenant, ...flags }], without: ['tenant'], ...options });
@@ -122,8 +140,10 @@ function policyActions({ name, tenant, paused, do: what }) {
     item('Edit', 'policy set', {
       ...POLICY_FORM,
       show: 'policy show',
-      without: ['tenant', 'pause', 'resume', ...deniedFields(), ...OMITTED_FIELDS[what]],
+      without: ['tenant', 'pause', 'resume', 'merge_secrets', ...deniedFields(), ...OMITTED_FIELDS[what]],
     }),
+    (policy.to || policy.standby) &&
+      taskAction('Replace a secret', 'policy set', CLUSTER_ADMIN, () => openTargetSecrets(policy)),
     item(paused ? 'Resume' : 'Pause', 'policy set', { first: [] }, { [toggle]: true }),
     item('Delete', 'policy delete'),
   ];
@@ -144,7 +164,7 @@ const policyTable = () => listCard({
     ...POLICY_FORM,
     text: 'Takes snapshots of VMs, or starts or stops them, on a schedule. For backups, use "Set up backups".',
     first: ['name', 'do', 'label', 'vm', 'at', 'keep', 'tenant', 'all'],
-    without: deniedFields(),
+    without: ['merge_secrets', ...deniedFields()],
     values: {
       ...homeTenant('admin'),
       do: 'snapshot',
@@ -155,7 +175,7 @@ const policyTable = () => listCard({
 }, cachedQuery('policy list'), list => list.policies);
 
 function stores() {
-  const entry = cachedQuery('backup list', { timeout: 60 }, TARGET_QUERY);
+  const entry = storesQuery();
   const vmOf = ({ tenant, vm }) => ({ tenant, name: vm });
   return [listCard({
     title: 'On the backup targets',
@@ -170,10 +190,11 @@ function stores() {
     add: [action('Restore missing VMs', 'backup restore', CLUSTER_ADMIN, {
       text: 'Restores every VM that has a backup and does not exist, with its networks and rules.',
       targets: [{ all: true }],
-      first: ['stopped'],
+      first: ['stopped', 'dry_run'],
       without: ['vm', 'as', 'ip', 'port', 'replace'],
       done: ({ task }, line) => notifyDone(task ? 'The missing VMs are restored' : 'Nothing to restore', line),
     })],
     empty: 'No target has backups. Those of deleted VMs would be listed here too.',
-  }, entry, list => list.stores), entry.value?.notes.map(note => emptyNote(messageView(note)))];
+  }, entry, list => list.stores.toSorted((a, b) => b.since_ms - a.since_ms)),
+  entry.value && otherNotes(entry.value).map(note => emptyNote(messageView(note)))];
 }

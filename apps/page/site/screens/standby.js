@@ -1,6 +1,7 @@
 // The Standby tab of the Backups screen: the copies that each following policy keeps.
 import { action } from '../components/buttons.js';
 import { messageView } from '../components/message.js';
+import { notifyStarted } from '../components/run.js';
 import { listCard } from '../components/table.js';
 import { relativeText } from '../components/time.js';
 import { badge, withNote } from '../components/widgets.js';
@@ -21,27 +22,39 @@ function newestCopy({ state, good_ms, standby }) {
     standby.copies > 0 && `${plural(standby.copies, 'copy', 'copies')} on ${nodeName(standby.node)}`);
 }
 
+function bootTest(cover) {
+  const { untestable, test_owed: isOwed } = cover.standby;
+  const lines = [
+    untestable ? withNote(badge('idle', 'blocked', 'cannot be tested'), untestable)
+      : isOwed && badge('busy', 'spinner', cover.running_on ? 'running' : 'waiting for its turn'),
+    ...testBadges(cover),
+  ].filter(Boolean);
+  return lines.length ? lines.map(one => h('div', one)) : 'not yet';
+}
+
 function copiesCard({ name, standby: { cluster } }) {
+  const entry = cachedQuery('policy show', { name }, { get: () => readCovers(name) });
+  const canTest = entry.value?.some(cover => !cover.standby.untestable);
   return listCard({
     title: `Copies of ${cluster === 'this' ? 'this cluster' : `cluster ${cluster}`} (${name})`,
     columns: {
       VM: nameOf,
       'Newest copy': newestCopy,
-      'Boot test': cover => cover.test || cover.later_test ? testBadges(cover).map(one => h('p', one)) : 'not yet',
+      'Boot test': bootTest,
       Failover: ({ standby }) => standby.fits ? badge('good', 'check', 'fits')
         : badge('bad', 'warning', 'does not fit'),
       Note: ({ trouble, standby }) => [trouble, standby.note].filter(Boolean).map(text => h('p', messageView(text))),
     },
     nameOf: cover => `${nameOf(cover)} ${cover.good_ms}`,
-    add: [action('Test the failover', 'policy run', CLUSTER_ADMIN, {
+    add: !canTest ? [] : [action('Test the failover', 'policy run', CLUSTER_ADMIN, {
       text: 'Boots the newest copy of each VM without a network, and deletes the test VM again.',
       targets: [{ name, test: true }],
       first: [],
       without: ['full', 'full_check'],
+      done: (policy, line) => notifyStarted(`Policy ${policy.name}: the results will appear under Boot test`, line),
     })],
     empty: 'The policy has not found any VM yet.',
-  }, cachedQuery('policy show', { name }, { get: () => readCovers(name) }),
-  covers => covers.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b))));
+  }, entry, covers => covers.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b))));
 }
 
 /** Returns no tab unless a policy follows backups. */

@@ -8,6 +8,7 @@ import { listCard, vmCard } from '../components/table.js';
 import { taskCard } from '../components/tasks.js';
 import { timeText, timeView } from '../components/time.js';
 import { meter, stateBadge, withNote } from '../components/widgets.js';
+import { newestFirst } from '../data/backups.js';
 import { fullName, nodeName, nodes, pools, tasks } from '../data/cluster.js';
 import { screenIssues } from '../data/issues.js';
 import { CLUSTER_ADMIN, CLUSTER_OPERATOR, homeTenant } from '../data/permissions.js';
@@ -86,7 +87,7 @@ export function leftoverCard(ofNodes) {
     actions: file => [action('Delete', 'disk delete', CLUSTER_OPERATOR, {
       of: `the files of ${owner(file)}`,
       text: 'They may hold writes that no other replica has. '
-        + 'An admin can use them again with `disk recover` instead.',
+        + 'An admin can use them again instead, with "disk recover" under Commands.',
       targets: [{ disk: file.uuid, node: file.node.name }],
       without: ['tenant'],
     })],
@@ -134,11 +135,17 @@ const images = () => listCard({
 /** A name that includes its VM has the tenant already. */
 const snapshotName = snapshot => snapshot.name.includes('@') ? snapshot.name : fullName(snapshot);
 
+/** A snapshot keeps its name when its VM is renamed. */
+function ownerText({ name, snapshot_of: vm, vm_deleted, earlier_vm }) {
+  if (vm_deleted) return earlier_vm ? `of an earlier VM called ${vm}` : 'its VM is deleted';
+  return !`/${name}`.includes(`/${vm}@`) && `of the VM ${vm}`;
+}
+
 const snapshots = () => listCard({
   title: 'Snapshots',
   columns: {
     Snapshot: snapshot => withNote(h('b', snapshotName(snapshot)), [
-      snapshot.memory && 'with memory', snapshot.vm_deleted && 'its VM is deleted',
+      ownerText(snapshot), snapshot.memory && 'with memory',
       snapshot.suspect && 'suspect: may be corrupt',
       snapshot.expires_ms && `kept until ${timeText(snapshot.expires_ms)}`,
     ].filter(Boolean).join(', ')),
@@ -147,4 +154,4 @@ const snapshots = () => listCard({
   nameOf: snapshotName,
   actions: imageActions,
   empty: 'There are no snapshots. To take one, open a VM.',
-}, cachedQuery('snapshot list'), list => list.snapshots);
+}, cachedQuery('snapshot list'), list => newestFirst(list.snapshots));

@@ -24,7 +24,7 @@ const memoryOf = (vm, data) => figuresOf(vm, data).guest_memory_bytes ?? figures
 
 /** Returns the status in the policy with the newest backup. A VM without a disk has none. */
 const backupOf = (vm, { coverage }) => coverage?.get(fullName(vm))?.reduce((a, b) => b.good_ms > a.good_ms ? b : a) ??
-  (coverage && vm.disk_bytes > 0 ? { state: stateWithoutPolicy(vm), good_ms: -1 } : undefined);
+  (coverage && vm.disk_bytes > 0 ? { state: stateWithoutPolicy(vm, coverage), good_ms: -1 } : undefined);
 
 function backupCell({ state = '', good_ms = 0 } = {}) {
   if (good_ms <= 0) return state && stateBadge(state);

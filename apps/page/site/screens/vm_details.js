@@ -6,10 +6,12 @@ import { messageView } from '../components/message.js';
 import { movesAtRestart, replicas } from '../components/replicas.js';
 import { relativeText, timeView } from '../components/time.js';
 import { badge, card, emptyNote, labelLinks, propertyList } from '../components/widgets.js';
+import { snapshotsOf } from '../data/backups.js';
 import { nodeName, shortName, vmParams } from '../data/cluster.js';
 import { cachedQuery } from '../data/query.js';
 import { displayTerm } from '../data/terms.js';
 import { clock, plural, size } from '../lib/format.js';
+import { link } from '../lib/route.js';
 import { quoted } from '../lib/shell.js';
 import { h } from '../lib/view.js';
 import { openSnapshot } from '../tasks/index.js';
@@ -111,7 +113,7 @@ function addresses(vm) {
 }
 
 const listItem = (key, name, details, items) =>
-  h('li', { key }, h('div', h('b', name), details), changeMenu('Actions', items));
+  h('li', { key }, h('div', h('b', name), details), changeMenu('Actions', items, `Actions for ${name}`));
 
 /** Shows the result of the last replica verification, which always covers all disks of a VM. */
 function verification(vm) {
@@ -134,8 +136,9 @@ const disks = vm => card('Disks',
   vm.disks_reason && emptyNote(messageView(vm.disks_reason)));
 
 function snapshots(vm) {
-  const own = cachedQuery('snapshot list').value?.snapshots
-    .filter(snapshot => snapshot.snapshot_of === vm.name && snapshot.tenant === vm.tenant);
+  const all = snapshotsOf(vm);
+  const own = all?.filter(snapshot => !snapshot.vm_deleted);
+  const earlier = all?.length - own?.length;
   return own && vm.disks.length > 0 && card('Snapshots',
     changeButton('Create', () => openSnapshot(vm), 'plain small'),
     !own.length ? emptyNote('No snapshots.') : h('ul.items', own.map(snapshot =>
@@ -143,5 +146,7 @@ function snapshots(vm) {
         h('p.muted', timeView(snapshot.created_ms),
           snapshot.memory && `, with ${size(snapshot.memory.bytes)} of memory`,
           snapshot.suspect && ', suspect: may be corrupt'),
-        imageActions(snapshot)))));
+        imageActions(snapshot)))),
+    earlier > 0 && emptyNote(h('a', { href: link(['storage'], { tab: 'snapshots', snapshots: vm.name }) },
+      `An earlier VM with this name has left ${plural(earlier, 'snapshot')}.`)));
 }

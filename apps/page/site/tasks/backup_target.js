@@ -1,6 +1,10 @@
-// The first page of the backup setup: the fields of each kind of target, and the URL and the secrets that they make.
-import { radioCards, selectInput, textInput } from '../components/inputs.js';
+// The fields of each kind of backup target, and the URL and the secrets that they make. They are the first page of the
+// backup setup, and the form that replaces a secret.
+import { fullWidth, radioCards, selectInput, textInput } from '../components/inputs.js';
+import { notifyDone } from '../components/run.js';
+import { openTask } from '../components/task_form.js';
 import { cachedQuery } from '../data/query.js';
+import { h } from '../lib/view.js';
 
 const required = (form, name, label, options = {}) => textInput(form, name, label, { required: true, ...options });
 const secret = { type: 'password', autocomplete: 'new-password' };
@@ -39,10 +43,12 @@ const KINDS = {
     inputs: form => [
       required(form, 'endpoint', 'Endpoint', { param: 'to', placeholder: 'https://s3.example.org' }),
       required(form, 'bucket', 'Bucket', { help: 'Optionally with a directory: backups/blixard' }),
-      required(form, 'access_key', 'Access key'),
-      required(form, 'secret_key', 'Secret key', secret),
-      textInput(form, 'region', 'Region', { placeholder: 'optional' }),
-      textInput(form, 'authority', 'CA certificate', { rows: 1, placeholder: 'only for your own CA' }),
+    ],
+    secretInputs: input => [
+      input('access_key', 'Access key', { required: true }),
+      input('secret_key', 'Secret key', { required: true, ...secret }),
+      input('region', 'Region', { placeholder: 'optional' }),
+      input('authority', 'CA certificate', { rows: 1, placeholder: 'only for your own CA' }),
     ],
     url: ({ endpoint = '', bucket }) =>
       `${/^\s*http:/.test(endpoint) ? 's3+http' : 's3'}://${joined(endpoint.replace(/^.*:\/\//, ''), bucket)}`,
@@ -57,8 +63,11 @@ const KINDS = {
       required(form, 'server', 'Server', { param: 'to', placeholder: 'backup.example.org:22' }),
       required(form, 'user', 'User'),
       required(form, 'path', 'Directory', { wide: true, placeholder: '/srv/backups' }),
-      required(form, 'private_key', 'Private key', { rows: 2, help: 'An SSH key without a passphrase.' }),
-      required(form, 'host_key', 'Host key', { rows: 2, help: "The server's /etc/ssh/ssh_host_ed25519_key.pub" }),
+    ],
+    secretInputs: input => [
+      input('private_key', 'Private key', { required: true, rows: 2, help: 'An SSH key without a passphrase.' }),
+      input('host_key', 'Host key',
+        { required: true, rows: 2, help: "The server's /etc/ssh/ssh_host_ed25519_key.pub" }),
     ],
     url: ({ user = '', server, path }) => `sftp://${user.trim()}@${joined(server, path)}`,
     secrets: state => [state.private_key, state.host_key?.replace(/^\s*((ssh|ecdsa)-\S+ AAAA)/gm, '* $1')],
@@ -70,10 +79,45 @@ export const targetUrl = state => KINDS[state.kind].url(state);
 export const targetSecrets = (state, passphrase) =>
   [variable('RESTIC_PASSWORD', passphrase), ...KINDS[state.kind].secrets?.(state) ?? []].filter(Boolean).join('\n');
 
+export const isKnownTarget = state => Boolean(knownTargets()?.includes(targetUrl(state)));
+
+/** The secrets that the cluster has need not be entered again. */
+const secretInputs = (form, areStored) => KINDS[form.state.kind].secretInputs?.((name, label, options) =>
+  textInput(form, name, label, { ...options, ...areStored && { required: false, placeholder: 'unchanged' } }));
+
 export const targetInputs = form => [
   radioCards(form, 'kind', 'Where should the backups go?', Object.entries(KINDS).map(([value, { title, note }]) =>
     (value !== 'known' || knownTargets()?.length > 0) && { value, title, note })),
   KINDS[form.state.kind].inputs(form),
-  form.state.kind !== 'known' && textInput(form, 'passphrase', 'Passphrase of existing backups',
-    { ...secret, wide: true, help: 'Leave it empty for a new target, and one is generated for you.' }),
+  secretInputs(form, isKnownTarget(form.state)),
+  form.state.kind !== 'known' && textInput(form, 'passphrase', 'Passphrase of existing backups', {
+    ...secret,
+    wide: true,
+    help: isKnownTarget(form.state) ? 'The cluster has the secrets of this target. Those that you enter replace them.'
+      : 'Leave it empty for a new target, and one is generated for you.',
+  }),
 ];
+
+export function openTargetSecrets({ name, tenant, to, standby, lacks_secrets }) {
+  const url = standby?.from ?? to;
+  const kind = url.startsWith('s3') ? 's3' : url.startsWith('sftp') ? 'sftp' : 'directory';
+  openTask(`Replace a secret: ${name}`, { kind }, form => {
+    const secrets = targetSecrets(form.state, form.state.passphrase);
+    const values = { name, tenant, secrets, merge_secrets: true };
+    return {
+      body: [
+        fullWidth(h('p.muted', lacks_secrets ? `The cluster lacks the secrets of ${url}.`
+          : `The secrets of ${url} are set. Enter only those that have changed on the target.`)),
+        secretInputs(form, !lacks_secrets),
+        textInput(form, 'passphrase', 'Passphrase', {
+          ...secret, wide: true, required: lacks_secrets, placeholder: !lacks_secrets && 'unchanged',
+          help: 'It must open the existing backups.',
+        }),
+      ],
+      button: 'Save',
+      isBlocked: !secrets,
+      steps: [{ command: 'policy set', values, text: 'Checking the target' }],
+      done: (policy, line) => notifyDone(`Policy ${policy.name}: its target accepts the new secrets`, line),
+    };
+  });
+}

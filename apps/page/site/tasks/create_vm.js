@@ -160,12 +160,16 @@ function page(form, fields, groups, hasQemu) {
 
 /**
  * The image that `preparation` makes does not exist yet, so it is left out. A clone is then checked with the image of
- * its VM, and not at all if that is gone, as after an import or a restore.
+ * its VM. If that is gone, as after an import or a restore, only its name is checked.
  */
 async function dryRun(values, preparation) {
   if (preparation && values.like) {
     const vm = await read('vm show', vmParams({ tenant: values.tenant || 'default', name: values.like }));
-    if (!diskImages(values).some(image => image.name === vm.base_image)) return { isUnchecked: true };
+    if (!diskImages(values).some(image => image.name === vm.base_image)) {
+      await change('vm create', { name: values.name, tenant: values.tenant, disk: '1M', stopped: true, dry_run: true })
+        .catch(failure => ['already_exists', 'invalid_argument'].includes(failure.code) && Promise.reject(failure));
+      return { isUnchecked: true };
+    }
   }
   return change('vm create', { ...values, ...preparation && { image: null }, dry_run: true });
 }

@@ -19,3 +19,4 @@ export const openRevocationForm = opener(() => import('./people.js'), 'openRevoc
 export const openRevokeToken = opener(() => import('./people.js'), 'openRevokeToken');
 export const openRollback = opener(() => import('./snapshots.js'), 'openRollback');
 export const openSnapshot = opener(() => import('./snapshots.js'), 'openSnapshot');
+export const openTargetSecrets = opener(() => import('./backup_target.js'), 'openTargetSecrets');

@@ -2,25 +2,25 @@
 // choice first, so that a VM is not shut down for a restore that would be refused.
 import { errorNotice } from '../components/error_notice.js';
 import { checkbox, fullWidth, radioCards, selectInput, textInput } from '../components/inputs.js';
+import { sentenceView } from '../components/message.js';
 import { notifyDone } from '../components/run.js';
+import { targetNotes } from '../components/target_notes.js';
 import { openTask } from '../components/task_form.js';
 import { progressOf } from '../components/tasks.js';
 import { timeText } from '../components/time.js';
 import { badge } from '../components/widgets.js';
 import { change } from '../data/api.js';
-import { backupsOf, doubtAbout, filesLink } from '../data/backups.js';
-import { fullName, vmParams, withNodeNames } from '../data/cluster.js';
-import { cachedQuery } from '../data/query.js';
-import { capitalize, clock } from '../lib/format.js';
+import { backupsOf, choiceText, doubtAbout, filesLink, subjectOf } from '../data/backups.js';
+import { fullName, vmParams } from '../data/cluster.js';
+import { clock } from '../lib/format.js';
 import { link, navigate, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 
-/** `vm` is null if it no longer exists. */
-const choices = vm => [
+const choices = ({ vm, disk }) => [
   { value: 'files', title: 'Files', note: 'Browse the backup, and download what you need' },
   { value: 'disk', title: 'One disk', note: 'As a new disk, which you can attach to a VM' },
   vm ? { value: 'copy', title: 'A copy of the VM', note: 'Beside the present one, which stays as it is' }
-    : { value: 'copy', title: 'The whole VM', note: 'With its disks and settings' },
+    : !disk && { value: 'copy', title: 'The whole VM', note: 'With its disks and settings' },
   vm && { value: 'replace', title: 'Replace the VM', note: 'Its disks go back to that time' },
 ];
 
@@ -64,7 +64,7 @@ async function dryRun(values) {
   return { warnings: result.remarks?.warnings ?? [], starts: result.desired === 'running' };
 }
 
-function restorePage(form, wanted, vm) {
+function restorePage(form, wanted, vm, isDoubtful) {
   const { what, taken } = form.state;
   const { warnings, starts } = !form.checked.isPending && form.checked.value || {};
   const { inputs, values, summary } = WAYS[what](form, { vm, starts });
@@ -80,12 +80,12 @@ function restorePage(form, wanted, vm) {
     isBlocked: !warnings,
     steps: [step],
     check: { ...step, send: dryRun },
-    summary: warnings && [badge('good', 'check', summary),
-      h('small', capitalize(withNodeNames(warnings.join('; ')).replaceAll('`', '')))],
+    summary: warnings && [isDoubtful ? badge('warn', 'warning', summary) : badge('good', 'check', summary),
+      warnings.map(text => h('small', sentenceView(text)))],
     done: (result, line) => {
       const restored = what === 'replace' ? wanted : result;
       notifyDone(`${fullName(restored)}: restored`, line);
-      if (!form.isClosed) navigate(what === 'disk' ? link(['storage']) : vmLink(restored));
+      if (!form.isClosed) navigate(what === 'replace' || result.desired ? vmLink(restored) : link(['storage']));
     },
   };
 }
@@ -97,11 +97,12 @@ function page(form, wanted, taken) {
   const { state } = form;
   const { name } = wanted;
   const { value: list, failure } = backupsOf(wanted);
-  const { value: vm, failure: missing } = cachedQuery('vm show', vmParams(wanted));
-  if (!list?.backups.length || (!vm && missing?.code !== 'not_found')) {
-    const text = list?.backups.length === 0 ? 'No target has a backup of this VM.' : 'Reading the backups…';
+  const subject = subjectOf(wanted);
+  if (!list?.backups.length || !subject) {
+    const text = list?.backups.length === 0 ? 'No target has a backup with this name.' : 'Reading the backups…';
     return { body: fullWidth(failure ? errorNotice(failure) : text), button: 'Restore', steps: [], isBlocked: true };
   }
+  const { vm } = subject;
   const backups = list.backups.toReversed();
   if (!state.what) Object.assign(state, { what: 'files', taken, disk: name, new_disk: `${name}-restored` });
   // The first answer about the VM may be from the cache. Once the restore has begun, it changes the VM itself.
@@ -109,16 +110,22 @@ function page(form, wanted, taken) {
     if (state.exists !== Boolean(vm)) Object.assign(state, { as: vm ? `${name}-copy` : name, starts: !vm });
     Object.assign(state, { exists: Boolean(vm), wasUp: vm?.desired !== 'stopped' });
   }
-  const times = new Map([['', 'The newest'], ...backups.map(one =>
-    [clock(one.taken_ms), [timeText(one.taken_ms), doubtAbout(one)].filter(Boolean).join(', ')])]);
+  // "The newest" would silently mean an older backup, or another VM's.
+  const needsChoice = list.unread_targets.length > 0 || backups.every(one => one.earlier_vm);
+  const times = new Map([['', needsChoice ? 'Choose a backup' : 'The newest'],
+    ...backups.map(one => [clock(one.taken_ms), choiceText(one, timeText(one.taken_ms))])]);
   const browse = () => navigate(filesLink(wanted, { taken: state.taken }));
-  const chosen = state.what !== 'files' ? restorePage(form, wanted, vm)
+  const isDoubtful = backups.some(one => clock(one.taken_ms) === state.taken && doubtAbout(one));
+  const chosen = state.what !== 'files' ? restorePage(form, wanted, vm, isDoubtful)
     : { body: null, button: 'Browse files', steps: [], done: browse };
   return {
     ...chosen,
+    ...needsChoice && !state.taken &&
+      { check: null, isBlocked: true, summary: badge('warn', 'warning', 'Choose one of the backups.') },
     body: [
+      list.notes.length > 0 && fullWidth({ key: 'notes' }, targetNotes(list)),
       selectInput(form, 'taken', 'Backup', [...times].map(([value, title]) => ({ value, title })), { wide: true }),
-      radioCards(form, 'what', 'What do you need?', choices(vm)),
+      radioCards(form, 'what', 'What do you need?', choices(subject)),
       chosen.body,
     ],
   };

@@ -16,7 +16,7 @@ import { allMatches } from '../data/vm_search.js';
 import { nameFrom, plural, shortList } from '../lib/format.js';
 import { splitList } from '../lib/shell.js';
 import { h } from '../lib/view.js';
-import { knownTargets, targetInputs, targetSecrets, targetUrl } from './backup_target.js';
+import { isKnownTarget, knownTargets, targetInputs, targetSecrets, targetUrl } from './backup_target.js';
 
 const SCHEDULES = {
   'Every day': { on: 'daily' },
@@ -69,37 +69,28 @@ export function openBackupSetup(vm = null) {
   });
 }
 
-const usesStoredSecrets = state =>
-  state.kind === 'known' || !state.passphrase && knownTargets()?.includes(targetUrl(state));
-
-const targetValues = state => ({
-  to: targetUrl(state),
-  secrets: !usesStoredSecrets(state) && targetSecrets(state, state.passphrase || state.generated),
-});
-
-async function checkTarget(state, values) {
-  const open = secrets => change('policy create', { ...values, secrets, dry_run: true });
-  await open(values.secrets).catch(failure => {
-    if (failure.message.startsWith('wrong passphrase')) {
-      failure.field = 'passphrase';
-      if (!state.passphrase) failure.message = 'This target already has backups';
-    }
-    throw failure;
-  });
-  // An empty target accepts any passphrase, which would hide a mistyped location or a NAS that is not mounted.
-  state.lacksExpectedBackups = Boolean(values.secrets && state.passphrase) &&
-    await open(targetSecrets(state, state.generated)).then(() => true, () => false);
+function targetValues(state) {
+  const to = targetUrl(state);
+  if (!isKnownTarget(state)) return { to, secrets: targetSecrets(state, state.passphrase || state.generated) };
+  const secrets = state.kind !== 'known' && targetSecrets(state, state.passphrase);
+  return { to, secrets, merge_secrets: Boolean(secrets) };
 }
 
 function targetPage(form) {
   const { state } = form;
-  const send = values => checkTarget(state, values);
+  const send = values => change('policy create', { ...values, dry_run: true });
   const values = { name: freeName('backups'), all: true, ...targetValues(state) };
   return {
     body: targetInputs(form),
     button: 'Continue',
     steps: [{ command: 'policy create', values, text: 'Checking the target', send, isHidden: true }],
-    next: () => { state.page = usesStoredSecrets(state) || state.passphrase ? schedulePage : passphrasePage; },
+    next: ({ to, new_target: isNew }) => Object.assign(state, {
+      page: isKnownTarget(state) || state.passphrase ? schedulePage : passphrasePage,
+      // An empty target accepts any passphrase, which would hide a mistyped location or a NAS that is not mounted.
+      lacksExpectedBackups: isNew && Boolean(state.passphrase),
+      isSaved: state.isSaved && to === state.checkedUrl,
+      checkedUrl: to,
+    }),
   };
 }
 
@@ -186,6 +177,6 @@ function schedulePage(form) {
         : badge('warn', 'warning', 'Keep at least one backup.'),
     ],
     back: () => { state.page = targetPage; },
-    done: (_, line) => notifyDone(`Policy ${name}: created`, line),
+    done: (policy, line) => notifyDone(`Policy ${policy.name}: created`, line),
   };
 }

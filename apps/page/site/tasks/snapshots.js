@@ -4,7 +4,7 @@ import { notifyDone } from '../components/run.js';
 import { openTask } from '../components/task_form.js';
 import { timeText } from '../components/time.js';
 import { badge } from '../components/widgets.js';
-import { listed } from '../data/choices.js';
+import { snapshotsOf } from '../data/backups.js';
 import { fullName, shortName, tenantParam, vmParams } from '../data/cluster.js';
 import { now } from '../data/connection.js';
 import { cachedQuery } from '../data/query.js';
@@ -13,22 +13,31 @@ import { nameFrom, shortList } from '../lib/format.js';
 /** Returns the time in UTC as a valid name: "2026-12-24-180000". */
 export const timeName = () => new Date(now()).toISOString().slice(0, 19).replace('T', '-').replaceAll(':', '');
 
-export const openSnapshot = vm => openTask(`Take a snapshot: ${fullName(vm)}`, { name: timeName() }, form => ({
-  body: [
-    textInput(form, 'name', 'Name', {
-      param: 'vm', required: true, wide: true, autofocus: true, help: 'Other VMs can use the same name.',
-    }),
-    vm.phase === 'running' &&
-      checkbox(form, 'memory', 'Include the memory', 'A rollback then resumes the guest instead of booting it.'),
-  ],
-  button: 'Take the snapshot',
-  steps: [{
-    command: 'snapshot create',
-    values: { vm: `${vm.name}@${nameFrom(form.state.name)}`, memory: form.state.memory, ...tenantParam(vm) },
-    text: 'Taking the snapshot',
-  }],
-  done: ({ name }, line) => notifyDone(`Snapshot ${name}: taken`, line),
-}));
+export const openSnapshot = vm =>
+  openTask(`Take a snapshot: ${fullName(vm)}`, { name: timeName() }, form => snapshotPage(form, vm));
+
+function snapshotPage(form, vm) {
+  const name = nameFrom(form.state.name);
+  return {
+    body: [
+      textInput(form, 'name', 'Name', {
+        param: 'vm', required: true, wide: true, autofocus: true, help: 'Other VMs can use the same name.',
+      }),
+      vm.phase === 'running' &&
+        checkbox(form, 'memory', 'Include the memory', 'A rollback then resumes the guest instead of booting it.'),
+    ],
+    button: 'Take the snapshot',
+    isBlocked: !name,
+    steps: [name && {
+      command: 'snapshot create',
+      values: { vm: `${vm.name}@${name}`, memory: form.state.memory, ...tenantParam(vm) },
+      text: 'Taking the snapshot',
+    }],
+    summary: !name ? badge('warn', 'warning', 'The name needs Latin letters or digits.')
+      : name !== form.state.name && badge('idle', 'check', `The snapshot will be called ${name}.`),
+    done: (taken, line) => notifyDone(`Snapshot ${taken.name}: taken`, line),
+  };
+}
 
 function newerDisks(vm, snapshot) {
   const newer = vm.disks.map(disk => disk.name)
@@ -41,13 +50,9 @@ export function openRollback(chosen) {
   const state = { snapshot: chosen.name, keeps: true };
   openTask(`Roll back ${fullName(wanted)}`, state, form => {
     const vm = cachedQuery('vm show', vmParams(wanted)).value;
-    const all = listed('snapshot list', 'snapshots')
-      .filter(one => one.snapshot_of === wanted.name && one.tenant === wanted.tenant && !one.vm_deleted)
-      .toSorted((a, b) => b.created_ms - a.created_ms);
+    const all = snapshotsOf(wanted)?.filter(one => !one.vm_deleted) ?? [];
     const snapshot = all.find(one => one.name === state.snapshot);
-    const named = state.snapshot.includes('@') ? { vm: state.snapshot }
-      : { ...vmParams(wanted, 'vm'), snapshot: state.snapshot };
-    const values = { ...named, restart: true, discard: !state.keeps };
+    const values = { ...vmParams(wanted, 'vm'), snapshot: state.snapshot, restart: true, discard: !state.keeps };
     const step = { command: 'snapshot restore', values, text: 'Rolling back' };
     return {
       body: [
