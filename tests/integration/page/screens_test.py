@@ -291,9 +291,10 @@ class Screens(PageCase):
         self.act("evening", "Edit")
         b.fill("At", "20:15")
         b.fill("VM", "mail")
-        b.sees("^blixard policy set evening --label hours=day --vm mail --at 20:15$", "dialog .command pre")
+        b.sees("^blixard policy set evening --label hours=day --vm mail --at 20:15 --tenant default$",
+               "dialog .command pre")
         b.fill("Label", BACKSPACE)
-        b.sees("^blixard policy set evening --vm mail --at 20:15$", "dialog .command pre")
+        b.sees("^blixard policy set evening --vm mail --at 20:15 --tenant default$", "dialog .command pre")
         self.submit("Save")
         b.sees("warning", ".toasts")  # it stays, and may cover the table
         b.run("document.querySelectorAll('.toasts .close').forEach(button => button.click())")
@@ -351,6 +352,7 @@ class Screens(PageCase):
         b.choose("Role", "operator")
         b.fill("Tenant", "office")
         self.submit("Grant")
+        self.close_toasts()
         self.act("erin", "Create a token")
         b.click("Create")
         b.sees("Copy the token now. .* blx1", "dialog .outcome")
@@ -358,6 +360,7 @@ class Screens(PageCase):
         [token] = [token for token in self.blixard("token list")["tokens"] if token["name"] == "erin"]
         self.act(token["id"], "Revoke")
         self.submit("Revoke")
+        self.close_toasts()
         self.act("erin", "Revoke operator of office")
         self.submit("Revoke")
         b.sees("erin none", "[aria-label=Users]")

@@ -54,10 +54,10 @@ function planOf(fields, stored, typed) {
   const hidden = fields.find(field => isMasked(values[field.name]));
   const emptied = changed.find(field => !changeIn(field) && !isReplaced(field));
   const cause = hidden && changed.find(one => one.edit.with?.includes(hidden.name));
-  const reason = cause ? `Enter this again, or empty it, because "${labelOf(cause)}" changes.`
-    : hidden ? 'Enter the whole value in place of the dots.'
-      : emptied?.isSwitch ? 'Tick this, or fill in what replaces it.' : 'This cannot be left empty.';
-  return { values, refused: hidden ?? emptied, reason };
+  const reason = emptied?.isSwitch ? 'Tick this, or fill in what replaces it.' : emptied ? 'This cannot be left empty.'
+    : cause ? `Enter this again, or empty it, because “${labelOf(cause)}” changes.`
+      : 'Enter the whole value in place of the dots.';
+  return { values, refused: emptied ?? hidden, reason };
 }
 
 /** Applies the user's change from `base` to `mine` to the other person's value. The user's wins where both differ. */

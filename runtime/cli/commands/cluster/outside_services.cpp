@@ -17,7 +17,8 @@ tl::expected<void, error> check_removals(const invocation& i) {
 void add_changeable_settings(json& object, const json& settings, const json& secrets) {
   object["settings"] = object["secret_settings"] = json::object();
   for (const auto& [name, value] : settings.items())
-    if (value != "" && value != json::array()) object["settings"][name] = value;
+    if (!(value.is_string() ? value.get<std::string>().empty() : value.empty()))
+      object["settings"][name] = value;
   for (const auto& [name, is_set] : secrets.items())
     if (is_set == true) object["secret_settings"][name] = json::array();
 }
