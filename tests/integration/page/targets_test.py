@@ -78,7 +78,7 @@ class Targets(TaskCase):
         b.click("Restore missing VMs")
         b.click("Dry run")
         b.click("Restore", "dialog .primary")
-        b.sees("lost", "dialog .outcome")
+        b.sees("Nothing was changed.* lost stopped", "dialog .outcome")
         self.assertEqual((b.count(".toast .good"), self.blixard("vm list")["vms"]), (0, []))
         self.look("restore-plan")
 

@@ -29,6 +29,13 @@ export function resultView({ dry_run: isDryRun, remarks, consequences, log_index
   ];
 }
 
+/** One VM's row in the result of a command for several VMs. */
+const outcomeOf = ({ name, result, error, warnings = [] }) => ({
+  VM: name,
+  outcome: error?.message ?? result?.desired ?? 'ok',
+  remarks: [...result?.warnings ?? [], ...warnings],
+});
+
 function contentView(result) {
   if (isNewToken(result)) return [h('p', 'Copy the token now. It will not be shown again.'), commandBox(result.token)];
   if (result.invitations) {
@@ -41,6 +48,7 @@ function contentView(result) {
   if (result.lines) return output(result.lines.join('\n'));
   if (result.text) return h('div.document', commandBox(result.text));
   if (result.moves) return result.moves.length ? table(result.moves) : emptyNote('The nodes are balanced.');
+  if (result.vms?.[0]?.op) return table(result.vms.map(outcomeOf));
   if (result.backups) {
     return [table(result.backups.length ? result.backups : result.stores), result.notes.map(note => h('small', note))];
   }
