@@ -437,6 +437,16 @@ result build::list_detached_disks(const invocation& list, std::string_view from,
   return read_request(query, list, c);
 }
 
+static json disk_answer_json(const command_result& r, const invocation* /*inv*/) {
+  const auto disks = disk_items_of(r.answer->disks());
+  if (disks.rows.size() != 1) return disks_json(disks);
+  auto out = disk_row_json(disks.rows[0]);
+  out["io"] = limits_json(r.answer->disks().items(0).disk().io());
+  add_verify_json(r.answer->disks().items(0), out);
+  add_saved_blocks_json(r.answer->disks().items(0), out);
+  return out;
+}
+
 const resource& disk_resource() {
   static const resource all{
       .commands =
@@ -500,15 +510,7 @@ const resource& disk_resource() {
                                      saved_blocks_text(disks.items(0), inv.names())
                                : "");
                  },
-                 [](const command_result& r, const invocation*) {
-                   const auto disks = disk_items_of(r.answer->disks());
-                   if (disks.rows.size() != 1) return disks_json(disks);
-                   auto out = disk_row_json(disks.rows[0]);
-                   out["io"] = limits_json(r.answer->disks().items(0).disk().io());
-                   add_verify_json(r.answer->disks().items(0), out);
-                   add_saved_blocks_json(r.answer->disks().items(0), out);
-                   return out;
-                 }}}};
+                 disk_answer_json}}};
   return all;
 }
 
