@@ -91,6 +91,7 @@ constexpr std::array shared_flags{
     flag_spec{.name = "--merge-secrets",
               .help = "replace only the secrets that --secrets contains, such as one key, and keep "
                       "the target's other ones",
+              .group = advanced_group,
               .level = merged_secrets_level},
     flag_spec{
         .name = "--init",
