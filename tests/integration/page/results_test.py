@@ -63,6 +63,9 @@ class Results(ShopCase):
             b.click("Undo")
             self.submit("Undelete")
             self.assertEqual(self.demo.vm(f"{tenant}/web")["phase"], "stopped")
+        self.stopped("shop/gone")
+        self.open("vm/shop/gone")
+        self.assertNotIn("delet", b.sees(".*created.*", "[aria-label=History]")[0], "that was an earlier VM")
         with self.assertRaisesRegex(AssertionError, "has no node yet"):
             self.blixard("vm migrate web")
 
@@ -123,6 +126,10 @@ class Results(ShopCase):
         b.sees("broken", ".issues")
         self.assertNotRegex(b.text(".issues"), "--|`")
         self.look("problems")
+        self.blixard("vm create more-{1..3} --command false --restart never")
+        b.sees("and 3 similar problems", ".issues")
+        b.click("List them all")
+        b.sees("(more-[123] has failed.*){3}", ".issues")
 
     def test_a_form_comes_back_after_an_upload_is_cancelled(self):
         b = self.b

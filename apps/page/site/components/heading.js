@@ -16,7 +16,7 @@ function verdict(issues, allWell) {
   const urgent = issues.filter(({ state }) => !['info', 'silenced'].includes(state));
   if (!urgent.length) return badge('good', 'check', allWell);
   const tone = urgent.some(({ state }) => isError(state)) ? 'bad' : 'warn';
-  const total = urgent.reduce((sum, { count = 1 }) => sum + count, 0);
+  const total = urgent.reduce((sum, { members }) => sum + (members?.length ?? 1), 0);
   return badge(tone, 'warning', `${plural(total, 'issue needs', 'issues need')} attention`);
 }
 
@@ -29,18 +29,24 @@ export const statusHeading = (issues, allWell, subtitle = null, ...buttons) => h
 export const objectHeading = (parent, name, subtitle = null, buttons = null) => h('header.title',
   h('div', h('h1', h('a.muted', { href: parent.href }, parent.title), h('span.slash', '/'), name), subtitle), buttons);
 
+/** The kinds of problems that the user wants to see one by one on this screen. */
+const ungrouped = new Set();
+addEventListener('hashchange', () => ungrouped.clear());
+
 export function issueCard(issues) {
-  const { shown, more } = firstOf('issues', issues ?? [], ISSUES_MAX);
+  const all = issues?.flatMap(issue => ungrouped.has(issue.problem?.kind) && issue.members || issue) ?? [];
+  const { shown, more } = firstOf('issues', all, ISSUES_MAX);
   return shown.length > 0 && card('Needs attention', null, h('ul.issues', shown.map(issueRow)), more);
 }
 
-function issueRow({ state, name, text, href = '', problem = null }) {
+function issueRow({ state, name, text, href = '', problem = null, members = null }) {
   const [screen] = href.match(/\w+/) ?? [];
   const title = { vm: 'Open the VM', vms: 'Show the VMs', node: 'Open the node' }[screen] ?? `Go to ${screen}`;
   const isElsewhere = href !== '' && href !== location.hash && href !== link(currentRoute().path);
+  const listAll = { title: 'List them all', run: () => ungrouped.add(problem.kind) };
   return h('li', stateBadge(state),
     h('div', h('b', inertMessageView(name)), h('p.muted', inertMessageView(text)),
-      h('div.buttons', adviceButtons(problem, [isElsewhere && { title, href }]))),
+      h('div.buttons', adviceButtons(problem, [isElsewhere && { title, href }, members && listAll]))),
     problem && h('small', timeView(problem.since_ms)));
 }
 

@@ -4,7 +4,7 @@ import { plural } from '../lib/format.js';
 import { link, nodeLink, vmLink } from '../lib/route.js';
 import { nodeName, statusQuery, withNodeNames } from './cluster.js';
 
-/** @typedef {{state: string, name: string, text: string, href?: string, problem?: object, count?: number}} Issue */
+/** @typedef {{state: string, name: string, text: string, href?: string, problem?: object, members?: Issue[]}} Issue */
 
 const GROUP_THRESHOLD = 4;  // this many problems of one kind are shown as one line
 
@@ -53,8 +53,8 @@ function groupOf(problems) {
   const first = issueOf(problems[0]);
   const state = { 'vm.failed': 'failed', 'vm.pending': 'pending', 'vm.unhealthy': 'unhealthy' }[kind];
   const href = state ? link(['vms'], { q: state }) : first.href;
-  const count = problems.length;
-  return [{ ...first, name: `${first.name}, and ${plural(count - 1, 'similar problem')}`, href, count }];
+  const name = `${first.name}, and ${plural(problems.length - 1, 'similar problem')}`;
+  return [{ ...first, name, href, members: problems.map(issueOf) }];
 }
 
 /** @returns {Issue[] | null} */

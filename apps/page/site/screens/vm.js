@@ -105,7 +105,8 @@ function history(vm) {
   const result = cachedQuery('event list', { vm: vm.name, tenant: vm.tenant, n: HISTORY_MAX }).value;
   const recorded = new Set(result?.events.map(event => event.index));
   const own = (vm.events ?? []).filter(event => !recorded.has(event.index)).map(event => ({ events: [event] }));
-  const lines = result && [...own.toReversed(), ...linesOfEvents(result, HISTORY_MAX)]
+  const isOwn = ({ events }) => !(events[0].index < vm.created_index);  // and not of an earlier VM with this name
+  const lines = result && [...own.toReversed(), ...linesOfEvents(result, HISTORY_MAX).filter(isOwn)]
     .sort((a, b) => b.events[0].index - a.events[0].index);
   return result && lines.length > 0 &&
     card('History', h('a', { href: link(['activity'], { text: `${fullName(vm)}:` }) }, 'All events'),
