@@ -210,7 +210,7 @@ def migrate_vm(s, *flags):
         s.settle()
     lacks_file = stays and not all(disk["format"] for disk in s.shown()["disks"])
     s.hurry_guest()
-    # replication.md: "A disk that has yet to be created or rolled back is not copied, migrated or verified"
+    # replication.md: if a disk has yet to be created or rolled back, "nothing is copied, migrated or verified"
     answer = s.act("vm migrate", "--no-wait", *flags,
                    may=[s.has_partner() and "no other node can", stays and "is not on a node",
                         lacks_file and "no in-sync replica", lacks_file and "only on node"])
