@@ -227,8 +227,13 @@ void relay::connected(node_id replica, stamp reported, std::uint64_t now_ms) {
   settle(now_ms);
 }
 
-/// Before the start: checks the stamp of a replica that the cluster records as in sync.
+/// Before the start: checks the stamp of a replica that the cluster records as in sync. If it
+/// connects late, the local one may have been stamped for a proposal about a third replica.
 void relay::check_before_start(peer& p, clock_ms now_ms) {
+  const auto matches = [&theirs = *p.known_stamp](const stamp& own) {
+    return theirs.status == own.status && theirs.generation == own.generation &&
+           own.status != stamp::condition::restored;
+  };
   if (!proves(*p.known_stamp, *recorded_replica(p.node))) {
     p.why = p.known_stamp->status == stamp::condition::shortened
                 ? "its file has lost its end"
@@ -236,9 +241,7 @@ void relay::check_before_start(peer& p, clock_ms now_ms) {
     p.out_ms = now_ms;
   } else if (decision_.open) {
     return;  // the "open" proposal marks it out of date
-  } else if (p.known_stamp->status != local_stamp_.status ||
-             p.known_stamp->generation != local_stamp_.generation ||
-             local_stamp_.status == stamp::condition::restored) {
+  } else if (!matches(local_stamp_) && !matches(settings_.own)) {
     p.why = "it conflicts with the local replica";
     p.out_ms = now_ms;
   } else {

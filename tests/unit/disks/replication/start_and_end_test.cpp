@@ -71,6 +71,15 @@ TEST(replica_start, an_outdated_remote_replica_is_marked_out) {
   }
 }
 
+TEST(replica_start, a_replica_stays_in_sync_if_it_connects_while_another_is_marked_out) {
+  rig r(states(3, replica_state::in_sync));
+  r.connect(third_id, stamp{});
+  r.finish_jobs();
+  ASSERT_TRUE(r.proposes(change::out, third_id));
+  r.connect(remote_id, complete_stamp(5));
+  EXPECT_EQ(r.mode_of(remote_id), mode::mirroring) << r.why(remote_id);
+}
+
 TEST(replica_start, an_outdated_local_replica_is_marked_out_and_no_stamp_is_written) {
   for (const auto old : {complete_stamp(4), partial_stamp(5), stamp{}}) {
     rig r(states{replica_state::in_sync, replica_state::in_sync}, false, 5, 1'000, old);
