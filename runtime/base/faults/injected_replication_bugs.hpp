@@ -22,8 +22,10 @@ enum class replication_bug : std::uint8_t {
   unsynced_forgotten,
   /// Writes that the replica did not acknowledge are assumed to be stored.
   unanswered_forgotten,
-  /// A sync is assumed to cover writes that were still in flight when it started.
-  sync_covers_all,
+  /// A flush is assumed to cover the writes that were sent after it.
+  flush_covers_later_writes,
+  /// The guest's flush shares one that was sent before an acknowledged write.
+  flush_shared_too_early,
   /// The relay waits forever for a replica that does not respond.
   silence_ignored,
   /// A write to a lagging replica does not wait for the preceding flush.

@@ -360,6 +360,8 @@ void relay_shell::run_action(const action& a) {
   switch (a.what) {
     case action::kind::forward:
       return forward(a);
+    case action::kind::flush:
+      return send_flush(a);
     case action::kind::answer:
       ops_[a.op].awaits_relay = false;
       return advance(a.op);

@@ -33,7 +33,7 @@ namespace blixard::disks {
 /// The top byte of a message's `op` field identifies the kind of request.
 namespace op_use {
 inline constexpr unsigned shift = 56;
-inline constexpr std::uint64_t write = 0, read = 1, job = 2, late = 3, mark = 4;
+inline constexpr std::uint64_t write = 0, read = 1, job = 2, late = 3, mark = 4, flush = 5;
 }  // namespace op_use
 
 class relay_shell {
@@ -210,6 +210,7 @@ class relay_shell {
   void reset_connection(connection& w);
   void flush_connections();
   void forward(const action& a);
+  void send_flush(const action& a);
   void send(connection& w, const action& a, const message& m, const slice& data = {},
             std::optional<std::uint32_t> crc = {});
   static void send_late(connection& w);

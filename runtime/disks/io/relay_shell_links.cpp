@@ -126,6 +126,8 @@ void relay_shell::on_message(connection& w, const message_stream::received& m) {
     send_late(w);
   } else if (use == op_use::write && number < ops_.size()) {
     relay_->answered(w.node, number, now_ms_);
+  } else if (use == op_use::flush) {
+    relay_->flushed(w.node, m.head.op - (op_use::flush << op_use::shift), now_ms_);
   } else {
     on_job(w, m);
   }
@@ -204,6 +206,11 @@ void relay_shell::forward(const action& a) {
   m.what = verb::write;
   if (!o.crc) o.crc = crc_of(o.request.data.bytes());
   send(*w, a, m, o.request.data.share(), o.crc);
+}
+
+void relay_shell::send_flush(const action& a) {
+  if (auto* w = find_connection(a.replica); w != nullptr && w->to.is_ready())
+    w->to.send({.what = verb::flush, .op = op_use::flush << op_use::shift | a.last_write});
 }
 
 void relay_shell::send(connection& w, const action& a, const message& m, const slice& data,

@@ -171,9 +171,6 @@ tl::expected<void, error> replica_server::serve(const message_stream::received& 
       repair(m);
       return {};
     case verb::flush:
-      predictor_.flushed();
-      wait_for_sync(m.head);
-      return {};
     case verb::stamp:
       wait_for_sync(m.head);
       return {};
@@ -266,7 +263,7 @@ void replica_server::write(const message_stream::received& m) {
     });
   }
   reply(m.head, ok);
-  if (predictor_.wrote() || dirty_bytes_ >= unsynced_max_bytes) begin_sync();
+  if (dirty_bytes_ >= unsynced_max_bytes) begin_sync();
 }
 
 void replica_server::wait_for_sync(const message& m) {

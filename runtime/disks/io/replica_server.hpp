@@ -29,7 +29,6 @@
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/worker.hpp"
 #include "runtime/disks/files/replica_file.hpp"
-#include "runtime/disks/io/flush_predictor.hpp"
 #include "runtime/disks/io/message_stream.hpp"
 #include "runtime/disks/io/wire.hpp"
 
@@ -160,7 +159,6 @@ class replica_server {
   bool any_open_ = false;
   kept_marks::encoded_ranges kept_changes_;  // received for the next verb::keep
 
-  flush_predictor predictor_;
   std::uint64_t written_ = 0;  // number of writes performed
   std::uint64_t durable_ = 0;  // how many of those are synced
   std::uint32_t dirty_ = 0;    // bit mask of the disks written since the last sync began

@@ -91,6 +91,14 @@ struct source_flaws {
   bool has_doubts = false;
 };
 
+/// The flushes on one connection to a synchronous replica. Each is named by the last write that was
+/// sent before it, and 0 means none.
+struct flushes {
+  std::uint64_t sent = 0;
+  std::uint64_t done = 0;
+  std::uint64_t syncing = 0;  // the one that covers backlog::syncing
+};
+
 struct peer {
   peer(const replica& c, std::uint64_t disk_ranges)
       : node(c.node), placed(c.placed), ranges(disk_ranges) {}
@@ -117,8 +125,8 @@ struct peer {
   stamp requested_stamp;             // the stamp that it was last asked to write
   backlog ranges;
   copy_window window;
-  std::uint64_t differs = 0;           // ranges found to differ in a complete replica
-  std::optional<std::uint32_t> flush;  // the guest flush that covers ranges.syncing
+  std::uint64_t differs = 0;  // ranges found to differ in a complete replica
+  flushes flush;
 
   // True if its file has every acknowledged write outside the dirty ranges, so that it can stand in
   // for an unreadable local range even while it is out of date.

@@ -51,8 +51,10 @@ void relay::write(std::uint32_t op, range_run ranges, std::uint64_t now_ms) {
   auto& o = ops_[op];
   CHECK_EQ(int{o.waits}, 0);
   o.ranges = ranges;
+  o.write = ++last_write_;
   o.unmarked = {};
   o.since_ms = now_ms;
+  const bool precedes_flush = predictor_.wrote();
   for (std::size_t slot = 0; slot < peers_max; ++slot) {
     auto* const p = peers_[slot].get();
     if (p == nullptr) continue;
@@ -65,6 +67,7 @@ void relay::write(std::uint32_t op, range_run ranges, std::uint64_t now_ms) {
         }
         forward(*p, op, now_ms);
         o.waits |= bit(slot);
+        if (precedes_flush) send_flush(*p, now_ms);
         break;
       case replica_status::mode::held:
         o.waits |= bit(slot);  // marked dirty when it is released
@@ -77,11 +80,15 @@ void relay::write(std::uint32_t op, range_run ranges, std::uint64_t now_ms) {
   answer_if_done(op);
 }
 
+/// A flush must make only the acknowledged writes durable. So it shares any flush that was sent
+/// behind those, whether that is still in flight or complete.
 void relay::flush(std::uint32_t op, std::uint64_t now_ms) {
   auto& o = ops_[op];
   CHECK_EQ(int{o.waits}, 0);
   o.ranges = {};
+  o.write = last_acknowledged_ - (injected(replication_bug::flush_shared_too_early) ? 1 : 0);
   o.since_ms = now_ms;
+  predictor_.flushed();
   // QEMU also flushes when a guest that is not running is paused. There is no new data then, and
   // delaying the flush would block QEMU from processing the command to resume.
   if (guest_ == guest::waits || guest_ == guest::gone) return answer_if_done(op);
@@ -92,12 +99,42 @@ void relay::flush(std::uint32_t op, std::uint64_t now_ms) {
       forward_late(slot, op, now_ms);
       continue;
     }
-    o.waits |= bit(slot);
-    if (p->status == replica_status::mode::held) continue;
-    forward(*p, op, now_ms);
-    if (!p->flush) sync_began(slot, op);
+    if (p->status == replica_status::mode::held || p->flush.done < o.write) o.waits |= bit(slot);
+    if (p->status == replica_status::mode::mirroring && p->flush.sent < o.write)
+      send_flush(*p, now_ms);
   }
   answer_if_done(op);
+}
+
+/// A replica completes the earlier writes before it syncs, even those that it has yet to answer.
+void relay::send_flush(peer& to, clock_ms now_ms) {
+  if (to.outstanding++ == 0) to.last_activity_ms = now_ms;
+  to.flush.sent = last_write_;
+  actions_.push_back({.what = action::kind::flush, .last_write = last_write_, .replica = to.node});
+  if (to.flush.syncing != 0) return;
+  to.flush.syncing = last_write_;
+  std::swap(to.ranges.syncing, to.ranges.unsynced);
+}
+
+void relay::flushed(node_id replica, std::uint64_t last_write, std::uint64_t now_ms) {
+  auto* const p = find(replica);
+  if (p == nullptr || !p->connected || p->outstanding == 0 || last_write > p->flush.sent) return;
+  --p->outstanding;
+  p->last_activity_ms = now_ms;
+  if (injected(replication_bug::flush_covers_later_writes)) last_write = last_write_;
+  p->flush.done = std::max(p->flush.done, last_write);
+  if (p->flush.done >= p->flush.syncing) {
+    p->flush.syncing = 0;
+    p->ranges.syncing.clear();
+  }
+  if (p->flush.done == last_write_) p->ranges.unsynced.clear();
+  const auto its = bit(slot_of(*p));
+  for (std::uint32_t op = 0; op < ops_.size(); ++op) {
+    auto& o = ops_[op];
+    if ((o.waits & its) == 0 || o.ranges.count != 0 || o.write > p->flush.done) continue;
+    o.waits &= static_cast<std::uint8_t>(~its);
+    answer_if_done(op);
+  }
 }
 
 // --- asynchronous replication
@@ -199,26 +236,11 @@ bool relay::has_drained(clock_ms now_ms) {
   return drained;
 }
 
-/// Records which ranges this flush makes durable: those that the replica has acknowledged. Writes
-/// that are still in flight may be performed after the flush, so they stay unsynced.
-void relay::sync_began(std::size_t slot, std::uint32_t op) {
-  auto& p = *peers_[slot];
-  p.flush = op;
-  std::swap(p.ranges.syncing, p.ranges.unsynced);
-  if (injected(replication_bug::sync_covers_all)) return;
-  for (const auto& o : ops_)
-    if ((o.waits & bit(slot)) != 0) p.ranges.unsynced.insert(o.ranges);
-}
-
 void relay::answered(node_id replica, std::uint32_t op, std::uint64_t now_ms) {
   auto* const p = find(replica);
   if (p == nullptr || !p->connected || p->outstanding == 0) return;
   --p->outstanding;
   p->last_activity_ms = now_ms;
-  if (p->flush == op) {
-    p->ranges.syncing.clear();
-    p->flush.reset();
-  }
   auto& o = ops_[op];
   const auto its = bit(slot_of(*p));
   if ((o.waits & its) == 0) return;  // QEMU has exited
@@ -231,7 +253,9 @@ void relay::answered(node_id replica, std::uint32_t op, std::uint64_t now_ms) {
 }
 
 void relay::answer_if_done(std::uint32_t op) {
-  if (ops_[op].waits == 0) actions_.push_back({.what = action::kind::answer, .op = op});
+  if (ops_[op].waits != 0) return;
+  last_acknowledged_ = std::max(last_acknowledged_, ops_[op].write);
+  actions_.push_back({.what = action::kind::answer, .op = op});
 }
 
 /// Stops waiting for a replica: the writes that waited for it are marked dirty and acknowledged.

@@ -24,6 +24,7 @@
 #include "runtime/disks/replication/change_map.hpp"
 #include "runtime/disks/replication/decision.hpp"
 #include "runtime/disks/replication/evidence.hpp"
+#include "runtime/disks/replication/flush_predictor.hpp"
 #include "runtime/disks/replication/pace.hpp"
 #include "runtime/disks/replication/range_set.hpp"
 
@@ -87,6 +88,7 @@ struct action {
     // op's number may be reused before it is sent: keep the request, send it through
     // send_order.hpp, and call arrived() with `job`.
     forward,
+    flush,         // have `replica` make all earlier writes durable; then flushed() or failed()
     answer,        // acknowledge `op` to QEMU; its number may be reused
     dial,          // connect to `replica`, then call connected() or lost()
     hang_up,       // disconnect from `replica` and cancel its jobs, without reporting back
@@ -118,6 +120,7 @@ struct action {
   std::uint32_t op = 0;  // for forward and answer
   /// For a job (list_changes to write_stamp): pass it to finished(), or call failed().
   std::uint32_t job = 0;
+  std::uint64_t last_write = 0;  // for flush: pass it to flushed()
   node_id replica;
   range_run ranges;
   stamp mark;            // for compare: the stamp that the replica has
@@ -183,7 +186,7 @@ class relay {
   void decide(const decision& d, std::uint64_t now_ms);
   /// Returns the pending proposal, which the caller must resend to the cluster while it is set.
   /// Send progress reports only once, because nothing confirms them. Any input except write(),
-  /// flush() and answered() may change it.
+  /// flush(), answered() and flushed() may change it.
   [[nodiscard]] const std::optional<proposal>& wanted() const noexcept { return proposal_; }
 
   // --- QEMU. `op` is an unused number below ops_max. Keep its data until it is answered.
@@ -220,8 +223,10 @@ class relay {
   void connected(node_id replica, stamp reported, std::uint64_t now_ms);
   /// Reports a lost connection or a failure to connect.
   void lost(node_id replica, std::string why, std::uint64_t now_ms);
-  /// Reports that the replica has completed a forwarded write or flush.
+  /// Reports that the replica has completed a forwarded write.
   void answered(node_id replica, std::uint32_t op, std::uint64_t now_ms);
+  /// Reports that the replica has completed an action::kind::flush.
+  void flushed(node_id replica, std::uint64_t last_write, std::uint64_t now_ms);
   /// Like answered(), for a request that was forwarded with `late` set.
   void arrived(node_id replica, std::uint32_t number, std::uint64_t now_ms);
   /// Reports that the replica is alive, for example because it sent a keepalive during a slow sync.
@@ -303,6 +308,8 @@ class relay {
   /// reply, for it to be recorded as out of date, or for its resynchronisation to advance.
   struct op_state {
     range_run ranges;  // empty for a flush
+    /// The number of this write. For a flush, the last write that must become durable.
+    std::uint64_t write = 0;
     clock_ms since_ms = 0;
     std::uint8_t waits = 0;
     /// Its last write, if a round has not marked that dirty. The local file may lack it until the
@@ -368,7 +375,7 @@ class relay {
   [[nodiscard]] std::uint64_t late_until(const peer& p) const noexcept;
   void release_late(std::size_t slot, clock_ms now_ms);
   [[nodiscard]] bool has_drained(clock_ms now_ms);
-  void sync_began(std::size_t slot, std::uint32_t op);
+  void send_flush(peer& to, clock_ms now_ms);
   void answer_if_done(std::uint32_t op);
   void release(std::size_t slot);
   void stop_serving(bool clean, clock_ms now_ms);
@@ -484,6 +491,11 @@ class relay {
   std::array<std::unique_ptr<peer>, peers_max> peers_;
 
   std::vector<op_state> ops_;
+  // Writes are numbered in the order in which they are sent. Number 1 stands for whatever a replica
+  // has got before, so the guest's first flush always reaches it.
+  std::uint64_t last_write_ = 1;
+  std::uint64_t last_acknowledged_ = 1;  // the highest number that has been answered
+  flush_predictor predictor_;
   std::vector<std::uint32_t> throttled_;  // writes that wait for a copy job, oldest first
   std::vector<job> jobs_;
   std::uint32_t last_job_ = 0;

@@ -304,7 +304,7 @@ void relay::lose(std::size_t slot, std::string why, clock_ms now_ms) {
   p.dialling = false;
   p.outstanding = 0;
   p.awaits_repair = false;
-  p.flush.reset();
+  p.flush = {};
   p.first_late += static_cast<std::uint32_t>(p.late.size());
   p.late.clear();
   p.delayed.clear();

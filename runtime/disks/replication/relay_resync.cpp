@@ -128,6 +128,7 @@ void relay::finished(std::uint32_t number, std::uint64_t result, std::uint64_t n
     case action::kind::check_ranges:
     case action::kind::verify:
     case action::kind::forward:
+    case action::kind::flush:
     case action::kind::answer:
     case action::kind::dial:
     case action::kind::hang_up:

@@ -33,6 +33,7 @@ if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
       unanswered_forgotten claim_believed compare_skipped no_pause remembered_too_late
       killed_is_closed old_writer_stays rewrite_undecided silence_ignored lease_outlived
       not_stamped pause_while_held never_slower any_generation
+      flush_covers_later_writes flush_shared_too_early flush_passes_writes
       write_overtakes_copy copy_overtakes_write forwarded_is_synced
       first_is_newest stamps_compete late_without_end late_is_closed compared_in_cache
       place_keeps_generation rests_while_it_runs back_after_use

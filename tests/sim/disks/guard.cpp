@@ -223,6 +223,7 @@ void guard::act() {
 void guard::execute(const replication::action& a) {
   switch (a.what) {
     case kind::forward:
+    case kind::flush:
       return forward(a);
     case kind::answer:
       return later(world_.takes(20), [this, op = a.op] { guest_.answered(op); });
@@ -385,6 +386,9 @@ void guard::check_is_saved(const replication::action& a, const cell_values& data
 }
 
 void guard::forward(const replication::action& a) {
+  if (a.what == kind::flush)
+    return ask_for_flush(links_[a.replica],
+                         [this, a](bool) { core_->flushed(a.replica, a.last_write, now_ms()); });
   const auto& r = guest_.at(a.op);
   const auto back = [this, a, is_flush = r.is_flush](bool) {
     if (!a.late) return core_->answered(a.replica, a.op, now_ms());
@@ -401,18 +405,9 @@ void guard::forward(const replication::action& a) {
           for (auto i = first; i < first + count; ++i) h.file.cached[i] = what;
           return true;
         },
-        back, a.late);
+        back, a.late ? order::before_later_ones : order::any);
   };
-  if (r.is_flush)
-    send = [this, a, back, c = links_[a.replica]] {
-      ask(
-          c, sync_takes(world_.at(a.replica)),
-          [](host& h) {
-            h.file.sync();
-            return true;
-          },
-          back);
-    };
+  if (r.is_flush) send = [this, back, c = links_[a.replica]] { ask_for_flush(c, back); };
   if (!a.late) return send();
   late_[a.replica].put(std::move(send), r.is_flush);
   send_late(a.replica);
@@ -451,7 +446,7 @@ void guard::checkpoint() {
     late_[node].put(
         [this, to = c, set_mark] {
           ask(
-              to, 1, set_mark, [](bool) {}, true);
+              to, 1, set_mark, [](bool) {}, order::before_later_ones);
         },
         false);
     send_late(node);

@@ -113,10 +113,14 @@ class guard {
   void replica(const replication::action& a);
   void sync_or_stamp(const replication::action& a);
   void write_own_stamp(const replication::action& a);
+  /// When a request takes effect.
+  enum class order : std::uint8_t { any, before_later_ones, after_earlier_ones };
   /// Runs `there` on the replica's host, which takes `usual`, and then runs `back` here with the
-  /// result. If `at_once` is true, the request takes effect before any later request.
+  /// result.
   template <class There, class Back>
-  void ask(const link& c, us usual, There there, Back back, bool at_once = false);
+  void ask(const link& c, us usual, There there, Back back, order when = order::any);
+  template <class Back>
+  void ask_for_flush(const link& c, Back back);
   [[nodiscard]] us sync_takes(const host& h);
   /// Sends keep-alives during a slow request. Like the rest of the remote half of ask(), it runs on
   /// the replica's host, possibly after this guard has been destroyed.

@@ -111,7 +111,7 @@ void guard::share_kept_marks() {
     late_[node].put(
         [this, to = c, adopt] {
           ask(
-              to, 1, adopt, [](bool) {}, true);
+              to, 1, adopt, [](bool) {}, order::before_later_ones);
         },
         false);
     send_late(node);
@@ -183,7 +183,7 @@ void guard::repair(const replication::action& a) {
         [ranges = a.ranges](host& h) {
           return h.can_read(ranges) ? h.read(ranges) : cell_values{};
         },
-        [this, a](const cell_values& data) { repair_locally(a, data); }, true);
+        [this, a](const cell_values& data) { repair_locally(a, data); }, order::before_later_ones);
   };
   if (a.what == replication::action::kind::repair_remote) {
     const auto data = host_.read(a.ranges);
@@ -193,7 +193,7 @@ void guard::repair(const replication::action& a) {
       ask(
           c, w.takes(5 * ms),
           [&w, a, data](host& h) { return repair_range(w, h, a.ranges.first, data, a.fix); },
-          [this](bool is_done) { end_repair(is_done); }, true);
+          [this](bool is_done) { end_repair(is_done); }, order::before_later_ones);
     };
   }
   late_[a.replica].put(std::move(send), false);

@@ -104,7 +104,11 @@ void guest::issue() {
   const auto free = std::ranges::find(requests_, false, &request::used);
   if (free == requests_.end()) return;
   check_alone();
-  request r{.used = true, .is_flush = world_.chance.one_in(5)};
+  // In two of five seeds the flushes mostly have a rhythm, so that the relay predicts them.
+  const auto rhythm = world_.o.seed % 5 + 1;
+  const bool keeps_rhythm = rhythm <= 2 && !world_.chance.one_in(10);
+  request r{.used = true,
+            .is_flush = keeps_rhythm ? unflushed_ >= rhythm : world_.chance.one_in(5)};
   if (!r.is_flush) {
     // Half of the writes go to a hot region, as in real guests.
     const bool anywhere = world_.guest_is_fast || world_.chance.one_in(2);
@@ -115,6 +119,7 @@ void guest::issue() {
     r.what = world_.acknowledged.begins(r.first, r.count);
     ++world_.counts.writes;
   }
+  unflushed_ = r.is_flush ? 0 : unflushed_ + 1;
   *free = std::move(r);
   start(static_cast<std::uint32_t>(free - requests_.begin()));
 }

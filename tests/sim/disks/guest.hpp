@@ -87,6 +87,7 @@ class guest {
   guard& guard_;
   std::array<request, 8> requests_;
   std::uint64_t last_ = 0;
+  std::uint64_t unflushed_ = 0;  // writes since the last flush
   std::uint64_t copied_ = 0;     // ranges copied during the current pause
   std::uint64_t last_step_ = 0;  // the last step that this guest's memory includes
   bool runs_ = false;

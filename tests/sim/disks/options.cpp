@@ -23,7 +23,8 @@ constexpr std::array<std::string_view, mutant_count> mutants{"none",
                                                              "mark_before_sync",
                                                              "mark_passes_writes",
                                                              "one_sided_changes",
-                                                             "checksums_outlive_writes"};
+                                                             "checksums_outlive_writes",
+                                                             "flush_passes_writes"};
 
 constexpr std::array<std::string_view, replication_bug_count> bugs{
     "none",
@@ -32,7 +33,8 @@ constexpr std::array<std::string_view, replication_bug_count> bugs{
     "in_sync_proposal_is_void",
     "unsynced_forgotten",
     "unanswered_forgotten",
-    "sync_covers_all",
+    "flush_covers_later_writes",
+    "flush_shared_too_early",
     "silence_ignored",
     "late_out_of_order",
     "late_without_end",

@@ -59,8 +59,9 @@ enum class mutant : std::uint8_t {
   mark_passes_writes,        // the local writes that are in flight at a mark count as before it
   one_sided_changes,         // only the writer's changes are compared
   checksums_outlive_writes,  // a stored checksum counts although its range was written since
+  flush_passes_writes,       // a replica syncs before the earlier writes have reached its file
 };
-inline constexpr std::size_t mutant_count = 12;
+inline constexpr std::size_t mutant_count = 13;
 
 struct options {
   std::uint64_t seed = 1;

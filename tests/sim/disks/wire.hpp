@@ -32,6 +32,7 @@ struct connection {
   bool is_greeted = false;       // the sender knows that the connection was accepted
   bool is_open = true;           // false once the sender has closed it
   bool is_taken = true;          // false once the receiver has replaced it with another connection
+  us busy_until = 0;             // when the requests that a flush must wait for are complete
   std::function<void()> lost;    // runs on the sender when the receiver has closed the connection
   lane there;
   lane back;

@@ -174,6 +174,7 @@ void guard::perform(world& w, const action& a) {
   using enum action::kind;
   switch (a.what) {
     case action::kind::forward:
+    case flush:
       return this->forward(w, a);
     case action::kind::dial:
       return this->dial(w, a.replica);
@@ -221,7 +222,9 @@ void guard::forward(world& w, const action& a) {
   const auto& [range, data] = writing_;
   auto* to = file_on(w, a.replica, range);
   if (to == nullptr) return fail(a.replica);
-  if (a.op == 0) to->write(range % disk_blocks, data);
+  if (a.what == action::kind::flush)
+    return relay_.feed([a, now = now_ms_](relay& r) { r.flushed(a.replica, a.last_write, now); });
+  to->write(range % disk_blocks, data);
   relay_.feed([a, now = now_ms_](relay& r) { r.answered(a.replica, a.op, now); });
 }
 

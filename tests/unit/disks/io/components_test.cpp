@@ -1,7 +1,6 @@
 // Tests the components of disk replication that need neither a node nor a disk.
 #include <gtest/gtest.h>
 
-#include "runtime/disks/io/flush_predictor.hpp"
 #include "runtime/disks/io/layout.hpp"
 #include "runtime/disks/io/nbd.hpp"
 #include "runtime/disks/io/wire.hpp"
@@ -30,31 +29,6 @@ TEST(wire, a_message_survives_a_round_trip_and_corruption_is_detected) {
     byte ^= std::byte{4};
   }
   EXPECT_FALSE(decode(encode({e.head, body_max_bytes + 1, 0})));
-}
-
-/// Replays a sequence of writes ('w') and flushes ('F'). Returns the sequence with 'S' in place of
-/// each write that starts an early sync.
-std::string syncs(std::string_view sequence) {
-  flush_predictor r;
-  std::string out;
-  for (const char c : sequence) {
-    if (c == 'F') r.flushed();
-    out += c == 'w' && r.wrote() ? 'S' : c;
-  }
-  return out;
-}
-
-TEST(flush_predictor, syncs_early_for_a_repeating_pattern) {
-  EXPECT_EQ(syncs("wFwFwFwFwF"), "wFwFwFwFSF");
-  EXPECT_EQ(syncs("wwwFwFwwwFwFwwwFwF"), "wwwFwFwwwFwFwwSFSF");
-}
-
-TEST(flush_predictor, does_not_sync_early_without_a_repeating_pattern) {
-  EXPECT_EQ(syncs("wFwwFwwwFwwwwFwwwwwF"), "wFwwFwwwFwwwwFwwwwwF");
-  EXPECT_EQ(syncs("wwwwwwwwwwww"), "wwwwwwwwwwww");
-  std::string many;
-  for (int i = 0; i < 5; ++i) many.append(flush_predictor::writes_max + 1, 'w').push_back('F');
-  EXPECT_EQ(syncs(many), many);
 }
 
 TEST(layout, disks_are_laid_out_consecutively_and_each_starts_at_a_range_boundary) {

@@ -37,7 +37,7 @@ TEST(replica_resync, copies_writes_that_the_replica_had_not_acknowledged_or_not_
   r->answered(remote_id, 0, r.now());
   r->flush(0, r.now());
   r->write(1, {5, 1}, r.now());  // still in flight when the replica starts its sync
-  r->answered(remote_id, 0, r.now());
+  r->flushed(remote_id, r.take_actions(kind::flush).at(0).last_write, r.now());
   r->write(0, {9, 1}, r.now());
   r->answered(remote_id, 0, r.now());
   lose_and_return(r);

@@ -16,10 +16,14 @@ TEST(replica_write, allocates_nothing_while_all_replicas_are_in_sync) {
       r->flush(op, r.now());
     else
       r->write(op, {n * 7919ULL % 299'000, 3}, r.now());
-    r->answered(remote_id, op, r.now());
-    r->answered(third_id, op, r.now());
-    r->take_actions(actions);
-    ASSERT_EQ(actions.size(), 3U);
+    std::size_t answers = 0;
+    for (r->take_actions(actions); !actions.empty(); r->take_actions(actions))
+      for (const auto& a : actions) {
+        if (a.what == kind::forward) r->answered(a.replica, a.op, r.now());
+        if (a.what == kind::flush) r->flushed(a.replica, a.last_write, r.now());
+        answers += a.what == kind::answer ? 1 : 0;
+      }
+    ASSERT_EQ(answers, 1U);
   }
   EXPECT_EQ(bench::allocations(), before);
 }

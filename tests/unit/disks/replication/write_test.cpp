@@ -24,10 +24,11 @@ TEST(replica_write, waits_for_an_in_sync_replica_to_acknowledge) {
 TEST(replica_write, waits_for_both_of_two_in_sync_replicas) {
   auto r = rig::running(3);
   r->flush(0, r.now());
-  EXPECT_EQ(r.take_actions(kind::forward).size(), 2U);
-  r->answered(third_id, 0, r.now());
+  const auto sent = r.take_actions(kind::flush);
+  ASSERT_EQ(sent.size(), 2U);
+  r->flushed(third_id, sent[1].last_write, r.now());
   EXPECT_THAT(r.answers(), IsEmpty());
-  r->answered(remote_id, 0, r.now());
+  r->flushed(remote_id, sent[0].last_write, r.now());
   EXPECT_THAT(r.answers(), ElementsAre(0));
 }
 

@@ -1,23 +1,23 @@
-// Predicts the guest's next flush, so that a replica can start its sync before the flush arrives.
+// Predicts the guest's next flush, so that the relay can send it right behind the last write.
 //
 //   write flush write flush write ...       a database: one write, one flush
 //   w w w flush w flush w w w flush ...     a journal: some blocks, then the commit block
 //
-// The sync then starts a round trip earlier. The predictor assumes that a repeating pattern
-// continues. A wrong guess costs one extra sync, which delays the next one. Pure.
+// A synced write then costs one round trip instead of two. The predictor assumes that a repeating
+// pattern continues. A wrong guess costs one extra sync, which delays the next one.
 #pragma once
 
 #include <array>
 #include <cstdint>
 
-namespace blixard::disks {
+namespace blixard::replication {
 
 class flush_predictor {
  public:
   /// Flushes with more writes than this between them are not predicted; their sync is slow anyway.
   static constexpr std::uint32_t writes_max = 32;
 
-  /// Counts a write. Returns true if a sync should start now.
+  /// Counts a write. Returns true if a flush is expected next.
   [[nodiscard]] bool wrote() noexcept {
     ++writes_;
     return writes_ == expected_;
@@ -38,4 +38,4 @@ class flush_predictor {
   std::uint32_t expected_ = 0;  // predicted writes until the next flush; 0: unknown
 };
 
-}  // namespace blixard::disks
+}  // namespace blixard::replication
