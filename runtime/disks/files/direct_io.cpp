@@ -67,6 +67,12 @@ tl::expected<direct_file, error> open_direct(const std::string& path) {
   return file;
 }
 
+unique_fd open_for_direct_writes(const std::string& path, std::uint64_t bytes) {
+  unique_fd fd{::open(path.c_str(), O_WRONLY | O_CLOEXEC)};
+  if (fd && enable_direct_io(fd.get(), bytes) == 0) fd.reset();
+  return fd;
+}
+
 aligned_buffer::aligned_buffer(ref<buffer> whole, std::size_t size, std::size_t alignment)
     : whole_(std::move(whole)) {
   void* begin = whole_->data();

@@ -16,6 +16,8 @@
 namespace blixard::disks {
 
 inline constexpr std::size_t page_bytes = 4 * limits::KiB;
+/// A drive gets a transfer from or to one huge page as one request.
+inline constexpr std::size_t huge_page_bytes = 2 * limits::MiB;
 
 struct direct_file {
   unique_fd fd;
@@ -28,6 +30,10 @@ struct direct_file {
 /// uses the page cache only if its file system has no usable direct I/O, or its size is not a
 /// multiple of the alignment. Errors: as for system_error.
 [[nodiscard]] tl::expected<direct_file, error> open_direct(const std::string& path);
+
+/// Opens a file for direct writes of whole pages. Returns no descriptor where open_direct() would
+/// use the page cache.
+[[nodiscard]] unique_fd open_for_direct_writes(const std::string& path, std::uint64_t bytes);
 
 /// Returns true if QEMU may bypass the page cache for this file. Unlike the relay, it writes
 /// straight from the guest's memory.

@@ -29,6 +29,7 @@ std::optional<int> advance_transfer(io_queue::transfer& t, std::int64_t outcome)
 }
 
 int transfer_blocking(io_queue::transfer& t) {
+  if (const int code = BLIXARD_FILE_FAULT("file.in_thread", t.fd)) return code;
   for (;;) {
     const auto at = static_cast<off_t>(t.offset);
     const auto n = t.what == transfer_kind::read ? ::pread(t.fd, t.bytes.data(), t.bytes.size(), at)

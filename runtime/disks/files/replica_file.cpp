@@ -12,6 +12,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/os/file_io.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/direct_io.hpp"
 #include "runtime/disks/files/disk_entries.hpp"
 #include "runtime/disks/files/extents.hpp"
 #include "runtime/disks/files/rollback.hpp"
@@ -141,11 +142,29 @@ tl::expected<replica_file, error> replica_file::open(const std::string& data_dir
   return f;
 }
 
-tl::expected<void, error> replica_file::announce(std::uint64_t offset, std::uint64_t length) const {
+void replica_file::allow_direct_writes() {
+  direct_ = open_for_direct_writes(directory_ + "/data", bytes_);
+  if (direct_ && (!check_data_file(directory_, data_.get(), bytes_) ||
+                  ::flock(direct_.get(), LOCK_SH | LOCK_NB) != 0))
+    direct_.reset();
+}
+
+/// Closing is not enough to unlock, because the kernel drops its own references a moment later.
+void replica_file::end_direct_writes() noexcept {
+  if (const auto closing = std::move(direct_)) (void)::flock(closing.get(), LOCK_UN);
+}
+
+tl::expected<void, error> replica_file::begin_write(std::uint64_t offset,
+                                                    std::uint64_t length) const {
   if (changes_->is_touch_due()) changes_->touch();
   while (!changes_->record(offset, length))
-    if (auto ok = changes_->save_intents(); !ok) return ok;
+    if (auto ok = changes_->save_intents(); !ok) return completed(std::move(ok));
   return {};
+}
+
+tl::expected<void, error> replica_file::end_write(int code) const {
+  if (code != 0) return completed(tl::unexpected(system_error(write_failed, code)));
+  return completed({});
 }
 
 tl::expected<void, error> replica_file::completed(tl::expected<void, error> outcome) const {
@@ -156,16 +175,13 @@ tl::expected<void, error> replica_file::completed(tl::expected<void, error> outc
 
 tl::expected<void, error> replica_file::write(std::uint64_t offset,
                                               std::span<const std::byte> bytes) const {
-  return completed(announce(offset, bytes.size()).and_then([&] {
-    return write_at(data_.get(), offset, bytes, write_failed);
-  }));
+  if (auto ok = begin_write(offset, bytes.size()); !ok) return ok;
+  return completed(write_at(data_.get(), offset, bytes, write_failed));
 }
 
 tl::expected<void, error> replica_file::zeroes(std::uint64_t offset, std::uint64_t length) const {
-  if (auto ok = announce(offset, length); !ok) return completed(std::move(ok));
-  if (const int code = zero_extent(data_.get(), offset, length); code != 0)
-    return completed(tl::unexpected(system_error(write_failed, code)));
-  return completed({});
+  if (auto ok = begin_write(offset, length); !ok) return ok;
+  return end_write(zero_extent(data_.get(), offset, length));
 }
 
 tl::expected<void, error> replica_file::sync() const {

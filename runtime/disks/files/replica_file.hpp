@@ -31,7 +31,7 @@ namespace blixard::disks {
 [[nodiscard]] std::string directory_of(const std::string& data_dir, const std::string& uuid);
 
 /// Takes the lock of the replica in `directory`. Errors: conflict if another writer holds it, or
-/// holds a lock on the data file. The writes that a killed relay has left in the kernel do that.
+/// holds a lock on the data file. The writes that a killed process has left in the kernel do that.
 [[nodiscard]] tl::expected<unique_fd, error> lock_replica(const std::string& directory);
 /// Returns the contents of vm.json in `directory`, or an empty string if the file is missing.
 [[nodiscard]] tl::expected<std::string, error> owner_in(const std::string& directory);
@@ -74,14 +74,24 @@ class replica_file {
   /// Frees the page cache that holds the synced data.
   void evict() const noexcept;
 
+  /// Opens direct_fd(), if the file system suits direct I/O. Writes through io_uring can outlive a
+  /// killed process, so that descriptor holds off the next writer (lock_replica()).
+  void allow_direct_writes();
+  /// Precondition: no write is in flight.
+  void end_direct_writes() noexcept;
+  [[nodiscard]] int direct_fd() const noexcept { return direct_.get(); }  // -1: there is none
+  /// These two enclose each write to direct_fd(). `code` is its errno value, or 0.
+  [[nodiscard]] tl::expected<void, error> begin_write(std::uint64_t offset,
+                                                      std::uint64_t length) const;
+  [[nodiscard]] tl::expected<void, error> end_write(int code) const;
+
  private:
-  [[nodiscard]] tl::expected<void, error> announce(std::uint64_t offset,
-                                                   std::uint64_t length) const;
   [[nodiscard]] tl::expected<void, error> completed(tl::expected<void, error> outcome) const;
 
   std::string directory_;
   unique_fd lock_;
   unique_fd data_;
+  unique_fd direct_;
   std::unique_ptr<change_file> changes_;
   std::uint64_t bytes_ = 0;
 };

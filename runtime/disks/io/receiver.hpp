@@ -34,7 +34,7 @@ class receiver final : replica_server_owner {
     std::size_t connections_max = 256;  // further ones get an error and are closed
     /// Writes a log line; called from any thread.
     logger log = {};
-    replica_server::timeout each;
+    replica_server::settings each;
     /// Prepares the directory of a replica before it is opened; called from any thread.
     std::function<tl::expected<void, error>(const std::string& uuid)> place = {};
     /// As replica_server_owner::fill(); called from any thread.

@@ -27,7 +27,6 @@ using transfer = io_queue::transfer;
 /// One TRIM can span 2 GiB, which would block a replica for long and exceed the allowed lag.
 constexpr std::uint64_t zeroes_part_bytes = 16 * limits::MiB;
 constexpr std::size_t small_read_max_bytes = 128 * limits::KiB;
-constexpr std::size_t huge_page_bytes = 2 * limits::MiB;
 constexpr std::uint64_t keep_buffers_ms = 5'000;
 
 /// A large read goes into a huge page, so that the disk gets it as one request.

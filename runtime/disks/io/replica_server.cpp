@@ -39,11 +39,11 @@ tl::expected<void, error> check_extent(const message& m, std::uint64_t length,
 
 }  // namespace
 
-replica_server::replica_server(replica_server_owner& owner, std::string data_dir, const timeout& p,
+replica_server::replica_server(replica_server_owner& owner, std::string data_dir, const settings& s,
                                node_id writer, std::unique_ptr<net::byte_stream> stream)
     : owner_(owner),
       data_dir_(std::move(data_dir)),
-      timeout_(p),
+      settings_(s),
       writer_(writer),
       wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
       pending_stream_(std::move(stream)) {}
@@ -75,12 +75,17 @@ void replica_server::run() {
     while (ok && !ending_) ok = turn();
     if (!ok) why = ok.error();
     ending_ = true;
+    wait_for_direct_writes();
   }
+  direct_.reset();
   syncer_.stop();
   worker_.stop();
   results_.clear();
   for (auto& disk : disks_)
-    if (const auto closing = std::move(disk)) closing->changes().close();
+    if (const auto closing = std::move(disk)) {
+      closing->changes().close();
+      closing->end_direct_writes();
+    }
   stream_.reset();
   owner_.ended(*this, why);
 }
@@ -89,9 +94,11 @@ void replica_server::run() {
 
 int replica_server::wait_ms(clock::time_point now) const {
   auto until = clock::time_point::max();
-  if (syncing_ || worker_jobs_ > 0) until = std::min(until, silent_since() + alive_every);
-  if (!any_open_ && worker_jobs_ == 0) until = std::min(until, began_ + timeout_.open_within);
-  if (stream_->has_partial()) until = std::min(until, received_at_ + timeout_.message_within);
+  if (is_working()) until = std::min(until, silent_since() + alive_every);
+  if (direct_ && direct_->empty())
+    until = std::min(until, direct_used_at_ + settings_.keep_buffers);
+  if (!any_open_ && worker_jobs_ == 0) until = std::min(until, began_ + settings_.open_within);
+  if (stream_->has_partial()) until = std::min(until, received_at_ + settings_.message_within);
   if (until == clock::time_point::max()) return -1;
   const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - now).count();
   return static_cast<int>(std::max<std::int64_t>(left, 0));
@@ -100,32 +107,41 @@ int replica_server::wait_ms(clock::time_point now) const {
 tl::expected<void, error> replica_server::turn() {
   const bool is_full = stream_->queued_bytes() > queue_max_bytes;
   const auto events = stream_->events();
-  std::array<pollfd, 2> fds{
-      {{stream_->fd(), is_full ? short{POLLOUT} : events, 0}, {wake_.get(), POLLIN, 0}}};
+  std::array<pollfd, 3> fds{{{stream_->fd(), is_full ? short{POLLOUT} : events, 0},
+                             {wake_.get(), POLLIN, 0},
+                             {direct_ ? direct_->fd() : -1, POLLIN, 0}}};
   {
     const thread_watch::idle waiting;
     (void)::poll(fds.data(), fds.size(), wait_ms(clock::now()));
   }
-  if (fds[1].revents != 0) {
+  take_results(fds[1].revents != 0);
+  if ((fds[0].revents & ~POLLOUT) != 0)
+    if (auto ok = read_and_serve(); !ok) return ok;
+  const auto now = clock::now();
+  if (!any_open_ && now >= began_ + settings_.open_within && worker_jobs_ == 0)
+    return tl::unexpected(make_error(errc::timeout, "no disk was opened in time"));
+  if (stream_->has_partial() && now >= received_at_ + settings_.message_within)
+    return tl::unexpected(
+        make_error(errc::timeout, "the rest of a message did not arrive in time"));
+  if (direct_ && direct_->empty() && now >= direct_used_at_ + settings_.keep_buffers)
+    direct_.reset();
+  const bool is_slow = is_working() && now >= silent_since() + alive_every;
+  // On a slow link, one message can take longer than the writer waits for a sign of life.
+  const bool is_receiving = stream_->has_partial() && received_at_ >= sent_at_ + alive_every;
+  if ((is_slow || is_receiving) && stream_->queued_bytes() == 0)
+    stream_->send({.what = verb::alive});
+  if (stream_->queued_bytes() > 0) sent_at_ = now;
+  return stream_->flush();
+}
+
+void replica_server::take_results(bool is_woken) {
+  if (is_woken) {
     std::uint64_t count = 0;
     [[maybe_unused]] const auto n = ::read(wake_.get(), &count, sizeof count);
     process_results();
   }
-  if ((fds[0].revents & ~POLLOUT) != 0)
-    if (auto ok = read_and_serve(); !ok) return ok;
-  const auto now = clock::now();
-  if (!any_open_ && now >= began_ + timeout_.open_within && worker_jobs_ == 0)
-    return tl::unexpected(make_error(errc::timeout, "no disk was opened in time"));
-  if (stream_->has_partial() && now >= received_at_ + timeout_.message_within)
-    return tl::unexpected(
-        make_error(errc::timeout, "the rest of a message did not arrive in time"));
-  const bool is_working = (syncing_ || worker_jobs_ > 0) && now >= silent_since() + alive_every;
-  // On a slow link, one message can take longer than the writer waits for a sign of life.
-  const bool is_receiving = stream_->has_partial() && received_at_ >= sent_at_ + alive_every;
-  if ((is_working || is_receiving) && stream_->queued_bytes() == 0)
-    stream_->send({.what = verb::alive});
-  if (stream_->queued_bytes() > 0) sent_at_ = now;
-  return stream_->flush();
+  if (direct_)
+    for (const auto& r : direct_->take_results()) written(r.head, r.bytes, r.outcome);
 }
 
 tl::expected<void, error> replica_server::read_and_serve() {
@@ -142,6 +158,7 @@ tl::expected<void, error> replica_server::read_and_serve() {
       if (auto ok = serve(**next); !ok) return ok;
     }
     // Send pending replies before reading the next large message.
+    take_results(false);
     if (stream_->queued_bytes() > 0) return {};
   }
   return {};
@@ -162,6 +179,13 @@ void replica_server::record_received_writes() {
 }
 
 tl::expected<void, error> replica_server::serve(const message_stream::received& m) {
+  const auto* file = m.head.disk < disks_max ? disks_[m.head.disk].get() : nullptr;
+  if (file != nullptr && direct_writes::suit(*file, m) &&
+      check_extent(m.head, m.body.size(), file)) {
+    write_directly(*file, m);
+    return {};
+  }
+  wait_for_direct_writes();
   switch (m.head.what) {
     case verb::write:
     case verb::zeroes:
@@ -253,16 +277,38 @@ void replica_server::write(const message_stream::received& m) {
   const bool zeroes = m.head.what == verb::zeroes;
   const auto* file = m.head.disk < disks_max ? disks_[m.head.disk].get() : nullptr;
   const std::uint64_t length = zeroes ? m.head.length : m.body.size();
-  auto ok = check_extent(m.head, length, file);
-  if (ok) {
-    ++written_;
-    dirty_ |= 1U << m.head.disk;
-    dirty_bytes_ += m.body.size();
-    ok = with_keepalives([&] {
-      return zeroes ? file->zeroes(m.head.offset, length) : file->write(m.head.offset, m.body);
-    });
+  if (const auto ok = check_extent(m.head, length, file); !ok) return reply(m.head, ok);
+  written(m.head, m.body.size(), with_keepalives([&] {
+            return zeroes ? file->zeroes(m.head.offset, length)
+                          : file->write(m.head.offset, m.body);
+          }));
+}
+
+void replica_server::write_directly(const replica_file& file, const message_stream::received& m) {
+  if (!direct_) direct_.emplace(wake_.get(), settings_.may_use_uring);
+  wait_for_direct_writes(&m);
+  if (const auto ok = with_keepalives([&] { return direct_->start(file, m); }); !ok)
+    reply(m.head, ok);
+  direct_used_at_ = received_at_;
+}
+
+/// Waits until `next_one` may start, or without it, until all direct writes have ended.
+void replica_server::wait_for_direct_writes(const message_stream::received* next_one) {
+  while (direct_ && !(next_one != nullptr ? direct_->has_room_for(*next_one) : direct_->empty())) {
+    (void)stream_->flush();  // an error recurs at the end of the turn
+    std::array<pollfd, 2> fds{{{wake_.get(), POLLIN, 0}, {direct_->fd(), POLLIN, 0}}};
+    (void)with_keepalives([&] { return ::poll(fds.data(), fds.size(), -1); });
+    take_results(fds[0].revents != 0);
   }
-  reply(m.head, ok);
+}
+
+/// A write counts only from here on, so no sync claims one that is still in flight.
+void replica_server::written(const message& m, std::size_t bytes,
+                             const tl::expected<void, error>& outcome) {
+  ++written_;
+  dirty_ |= 1U << m.disk;
+  dirty_bytes_ += bytes;
+  reply(m, outcome);
   if (dirty_bytes_ >= unsynced_max_bytes) begin_sync();
 }
 
@@ -369,12 +415,13 @@ tl::expected<void, error> replica_server::open(const worker_job& job, result& to
   writer_generation_ = job.what.offset;
   const auto fill = [&](const std::string& path) {
     owner_.fill(job.uuid, path,
-                [this] { return !ending_ && clock::now() < began_ + timeout_.fill_within; });
+                [this] { return !ending_ && clock::now() < began_ + settings_.fill_within; });
   };
   auto file = replica_file::open(data_dir_, job.uuid, job.what.length, job.text, fill);
   if (!file) return tl::unexpected(file.error());
   const auto current = read_stamp(file->directory());
   if (!current) return tl::unexpected(current.error());
+  file->allow_direct_writes();
   to.reply.offset = current->generation;
   to.reply.length = encode_stamp_state(*current);
   to.body = slice::copy_of(std::span{&feature::change_maps, 1});

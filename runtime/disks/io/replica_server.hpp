@@ -1,7 +1,8 @@
 // Serves one connection from the relay of a VM on another node, and writes to the local replicas of
 // that VM's disks. Each server has its own thread and three helper threads.
 //
-//   socket ─► replica_server ─┬─ writes: performed immediately, in order
+//   socket ─► replica_server ─┬─ small writes: performed immediately, in order
+//                             ├─► direct_writes: large ones; all other requests wait for them
 //                             ├─► syncer: one sync for all waiting flushes; writes continue
 //                             └─► worker: opens, reads, checksums, stamps and change maps
 //
@@ -29,6 +30,7 @@
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/worker.hpp"
 #include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/io/direct_writes.hpp"
 #include "runtime/disks/io/message_stream.hpp"
 #include "runtime/disks/io/wire.hpp"
 
@@ -60,14 +62,16 @@ class replica_server {
   static constexpr std::size_t jobs_max = 64;  // queued for the worker thread
   /// A sync starts after this many bytes even without a flush, so that no flush takes too long.
   static constexpr std::size_t unsynced_max_bytes = 64 * limits::MiB;
-  struct timeout {
+  struct settings {
     std::chrono::milliseconds open_within{5'000};      // from connecting to opening the first disk
     std::chrono::milliseconds message_within{10'000};  // for the rest of a partly received message
     /// From connecting until new replicas are no longer filled. A relay waits 15 s for its disks.
     std::chrono::milliseconds fill_within{10'000};
+    std::chrono::milliseconds keep_buffers{5'000};  // after the last large write
+    bool may_use_uring = true;
   };
 
-  replica_server(replica_server_owner& owner, std::string data_dir, const timeout& p,
+  replica_server(replica_server_owner& owner, std::string data_dir, const settings& s,
                  node_id writer, std::unique_ptr<net::byte_stream> stream);
   ~replica_server();
   replica_server(const replica_server&) = delete;
@@ -110,6 +114,10 @@ class replica_server {
   [[nodiscard]] tl::expected<void, error> turn();
   [[nodiscard]] int wait_ms(clock::time_point now) const;
   [[nodiscard]] clock::time_point silent_since() const { return std::max(received_at_, sent_at_); }
+  [[nodiscard]] bool is_working() const noexcept {
+    return syncing_ || worker_jobs_ > 0 || (direct_ && !direct_->empty());
+  }
+  void take_results(bool is_woken);
   [[nodiscard]] tl::expected<void, error> read_and_serve();
   void record_received_writes();
   [[nodiscard]] tl::expected<void, error> serve(const message_stream::received& m);
@@ -118,6 +126,9 @@ class replica_server {
   void send_keepalive();
   void repair(const message_stream::received& m);
   void write(const message_stream::received& m);
+  void write_directly(const replica_file& file, const message_stream::received& m);
+  void wait_for_direct_writes(const message_stream::received* next_one = nullptr);
+  void written(const message& m, std::size_t bytes, const tl::expected<void, error>& outcome);
   void wait_for_sync(const message& m);
   void begin_sync();
   void synced(const sync_job& job, const message& outcome, const slice& why);
@@ -139,7 +150,7 @@ class replica_server {
 
   replica_server_owner& owner_;
   const std::string data_dir_;
-  const timeout timeout_;
+  const settings settings_;
   const node_id writer_;
   std::atomic<bool> ending_{false};
   unique_fd wake_;
@@ -159,7 +170,9 @@ class replica_server {
   bool any_open_ = false;
   kept_marks::encoded_ranges kept_changes_;  // received for the next verb::keep
 
-  std::uint64_t written_ = 0;  // number of writes performed
+  std::optional<direct_writes> direct_;  // only while there are large writes
+  clock::time_point direct_used_at_{};
+  std::uint64_t written_ = 0;  // number of writes that have ended
   std::uint64_t durable_ = 0;  // how many of those are synced
   std::uint32_t dirty_ = 0;    // bit mask of the disks written since the last sync began
   std::size_t dirty_bytes_ = 0;
