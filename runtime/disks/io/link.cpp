@@ -1,6 +1,7 @@
 #include "runtime/disks/io/link.hpp"
 
 #include <poll.h>
+#include <sys/socket.h>
 
 #include <utility>
 
@@ -11,10 +12,14 @@
 
 namespace blixard::disks {
 
-int link::fd() const noexcept { return stream_ ? stream_->fd() : -1; }
+int link::fd() const noexcept {
+  if (is_lent()) return sender_->fd();
+  return stream_ ? stream_->fd() : -1;
+}
 
 short link::events() const noexcept {
   if (state_ == state::connecting) return POLLOUT;
+  if (is_lent()) return POLLIN;
   return stream_ ? stream_->events() : short{0};
 }
 
@@ -31,16 +36,55 @@ tl::expected<void, error> link::dial(node_id to, const std::string& where,
 }
 
 void link::close() noexcept {
+  sender_.reset();
+  is_recalled_ = false;
   stream_.reset();
   dial_.reset();
   state_ = state::closed;
   opened_ = 0;
   remote_stamp_.reset();
-  has_activity_ = false;
+}
+
+void link::reset() noexcept {
+  const linger reset_on_close{1, 0};
+  if (stream_)
+    ::setsockopt(stream_->fd(), SOL_SOCKET, SO_LINGER, &reset_on_close, sizeof reset_on_close);
+  close();
+}
+
+void link::send(const message& m, slice body, std::optional<std::uint32_t> crc) {
+  is_lent() ? sender_->send(m, std::move(body), crc) : stream_->send(m, std::move(body), crc);
+}
+
+bool link::wants_flush() const noexcept {
+  if (is_lent()) return sender_->wants_wake();
+  return stream_ && stream_->queued_bytes() > 0 && state_ != state::connecting;
+}
+
+bool link::is_worth_lending() const noexcept {
+  return is_frozen_ != nullptr && is_ready() && stream_->queued_bytes() >= send_thread::step_bytes;
+}
+
+tl::expected<void, error> link::flush() {
+  if (is_lent()) {
+    sender_->wake();
+    return {};
+  }
+  if (!is_worth_lending()) return stream_->flush();
+  if (!sender_) sender_ = std::make_unique<send_thread>(*stream_, scratch_, *is_frozen_);
+  return sender_->lend() ? tl::expected<void, error>{} : stream_->flush();
+}
+
+bool link::recall() {
+  is_recalled_ = is_lent();
+  if (is_recalled_) sender_->recall();
+  return is_recalled_;
 }
 
 tl::expected<void, error> link::turn() {
   CHECK(state_ != state::closed);
+  if (is_lent())
+    if (auto ok = sender_->collect(); !ok || !std::exchange(is_recalled_, false)) return ok;
   if (state_ == state::connecting) {
     if (const int code = net::connect_result(stream_->fd()); code != 0)
       return tl::unexpected(make_error(errc::unavailable, system_text(code)));
@@ -48,13 +92,12 @@ tl::expected<void, error> link::turn() {
     state_ = state::greeting;
     return stream_->flush();
   }
-  const auto has_data = stream_->read();
-  if (!has_data) return tl::unexpected(has_data.error());
-  has_activity_ = has_activity_ || *has_data;
+  if (const auto ok = stream_->read(); !ok) return tl::unexpected(ok.error());
   if (state_ == state::greeting)
     if (auto ok = read_hello(); !ok) return ok;
   if (state_ == state::opening)
     if (auto ok = read_open_replies(); !ok) return ok;
+  if (is_worth_lending()) return {};  // flush() does that, after the replies have been taken
   return stream_->flush();
 }
 
@@ -100,6 +143,7 @@ tl::expected<void, error> link::read_open_replies() {
 
 tl::expected<std::optional<message_stream::received>, error> link::next() {
   if (state_ != state::ready) return std::nullopt;
+  if (auto reply = sender_ ? sender_->next() : std::nullopt; reply || is_lent()) return reply;
   return stream_->next();
 }
 

@@ -61,19 +61,20 @@ void message_stream::send_bytes(slice bytes) {
   if (only) first_ = at;
 }
 
-tl::expected<void, error> message_stream::flush() {
+tl::expected<void, error> message_stream::flush(std::size_t max_bytes) {
   std::array<iovec, 2 * chunks_per_write> regions;
   needs_read_ = false;
-  while (!out_.empty() || blocked_) {
+  while ((!out_.empty() && max_bytes > 0) || blocked_) {
     std::size_t n = 0;
     std::size_t skip = sent_;
     std::size_t asked = 0;
     const auto add = [&](const std::byte* at, std::size_t size) {
       const auto before = std::min(skip, size);
       skip -= before;
-      if (size == before) return;
-      regions[n++] = {const_cast<std::byte*>(at) + before, size - before};
-      asked += size - before;
+      const auto taken = std::min(size - before, max_bytes - asked);
+      if (taken == 0) return;
+      regions[n++] = {const_cast<std::byte*>(at) + before, taken};
+      asked += taken;
     };
     const auto count = std::min(out_.size(), chunks_per_write);
     for (std::size_t i = 0; i < count; ++i) {
@@ -97,6 +98,7 @@ tl::expected<void, error> message_stream::flush() {
         return stream_error(done);
     }
     account_sent(done.bytes);
+    max_bytes -= done.bytes;
     blocked_ = done.held > 0 || done.bytes < asked;
     if (blocked_) return {};
   }
@@ -152,7 +154,7 @@ tl::expected<bool, error> message_stream::read() {
   }
   if (got.held > 0) blocked_ = true;  // TLS has its own output to send
   if (needs_read_)
-    if (auto ok = flush(); !ok) return tl::unexpected(ok.error());
+    if (auto ok = flush(read_ahead_bytes); !ok) return tl::unexpected(ok.error());
   return got.status == net::io_status::ok;
 }
 

@@ -31,6 +31,8 @@ class message_stream {
                           std::shared_ptr<const net::tls_outcome> tls = {});
 
   [[nodiscard]] int fd() const noexcept { return stream_->fd(); }
+  /// As in net::byte_stream.
+  void move_to(net::tls_scratch& scratch) noexcept { stream_->move_to(scratch); }
   /// The poll(2) events to wait for.
   [[nodiscard]] short events() const noexcept;
 
@@ -39,9 +41,9 @@ class message_stream {
   /// Queues raw bytes without a message header.
   void send_bytes(slice bytes);
   [[nodiscard]] std::size_t queued_bytes() const noexcept { return queued_; }
-  /// Writes as much as the socket accepts. Errors: unavailable, unauthenticated. After an error the
-  /// stream is unusable.
-  [[nodiscard]] tl::expected<void, error> flush();
+  /// Writes as much as the socket accepts, up to `max_bytes`. Errors: unavailable, unauthenticated.
+  /// After an error the stream is unusable.
+  [[nodiscard]] tl::expected<void, error> flush(std::size_t max_bytes = SIZE_MAX);
 
   /// Reads from the socket once. Returns false if no data was available. Fails like flush(), and
   /// also if the peer has closed the connection.

@@ -55,8 +55,9 @@ void lock_image(int fd, short type) {
 
 // ---------------------------------------------------------------- construction
 
-relay_shell::relay_shell(relay_thread::settings s, int wake)
+relay_shell::relay_shell(relay_thread::settings s, int wake, const std::atomic<bool>& is_frozen)
     : wake_(wake),
+      is_fenced_(is_frozen),
       lag_ms_(s.lag_ms),
       checkpoint_every_ms_(s.checkpoint_every_ms),
       write_buffers_(write_classes),
@@ -67,14 +68,14 @@ relay_shell::relay_shell(relay_thread::settings s, int wake)
   writer_.owner = std::move(s.owner);
 }
 
-tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread::settings s,
-                                                                    int wake) {
+tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(
+    relay_thread::settings s, int wake, const std::atomic<bool>& is_frozen) {
   CHECK(!s.disks.empty());
   CHECK_LE(s.disks.size(), disks_max);
   auto disks = std::move(s.disks);
   const auto tls = s.tls;
   const bool closed = s.closed;
-  std::unique_ptr<relay_shell> made{new relay_shell(std::move(s), wake)};
+  std::unique_ptr<relay_shell> made{new relay_shell(std::move(s), wake, is_frozen)};
   if (tls.configured()) {
     auto loaded = net::tls_credentials::load(tls, made->writer_.self);
     if (!loaded) return tl::unexpected(loaded.error());
@@ -290,7 +291,10 @@ void relay_shell::freeze(bool frozen) {
   if (frozen == is_frozen()) return;
   if (frozen) {
     frozen_ms_ = monotonic_ms();
-    for (auto& w : connections_) reset_connection(*w);
+    for (auto& w : connections_) {
+      w->was_reset = w->to.now() != link::state::closed;
+      w->to.reset();
+    }
     return;
   }
   frozen_total_ms_ += monotonic_ms() - std::exchange(frozen_ms_, 0);

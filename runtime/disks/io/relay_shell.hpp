@@ -11,6 +11,7 @@
 #include <poll.h>
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <mutex>
@@ -53,9 +54,10 @@ class relay_shell {
     bool qemu_ended = false;
   };
 
-  /// `wake` is an eventfd, which is signalled when the helper thread has a result.
+  /// `wake` is an eventfd, which is signalled when the helper thread has a result. `is_frozen`
+  /// stops the links' threads, which cannot wait for a call of freeze().
   [[nodiscard]] static tl::expected<std::unique_ptr<relay_shell>, error> open(
-      relay_thread::settings s, int wake);
+      relay_thread::settings s, int wake, const std::atomic<bool>& is_frozen);
 
   /// Blocks until a socket is ready, a timer expires or `wake` is signalled. Call turn() next.
   void wait();
@@ -110,8 +112,9 @@ class relay_shell {
   };
   /// The connection to another node. There is one for each node that has been dialled.
   struct connection {
-    connection(node_id n, const writer_info& who, net::tls_scratch& scratch)
-        : node(n), to(who, scratch) {}
+    connection(node_id n, const writer_info& who, net::tls_scratch& scratch,
+               const std::atomic<bool>& is_frozen)
+        : node(n), to(who, scratch, &is_frozen) {}
     node_id node;
     link to;
     std::uint64_t dialled_ms = 0;
@@ -145,7 +148,7 @@ class relay_shell {
     std::string discarded_map = {};        // list_changes only
   };
 
-  relay_shell(relay_thread::settings s, int wake);
+  relay_shell(relay_thread::settings s, int wake, const std::atomic<bool>& is_frozen);
   [[nodiscard]] tl::expected<void, error> open_files(std::vector<relay_thread::disk>& disks);
   void allow_writes();
   [[nodiscard]] tl::expected<void, error> make_relay();
@@ -207,7 +210,6 @@ class relay_shell {
   void on_connection_lost(connection& w, const error& why);
   void fail(node_id node, const std::string& why);
   void close(connection& w);
-  void reset_connection(connection& w);
   void flush_connections();
   void forward(const action& a);
   void send_flush(const action& a);
@@ -249,6 +251,7 @@ class relay_shell {
 
   writer_info writer_;
   int wake_ = -1;
+  const std::atomic<bool>& is_fenced_;  // set before freeze() is called, by any thread
   std::uint64_t lag_ms_ = 0;
   std::uint64_t checkpoint_every_ms_ = 0;
   layout layout_;

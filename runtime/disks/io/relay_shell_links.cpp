@@ -1,6 +1,4 @@
 // The part of relay_shell that manages the connections to other nodes and runs the relay's jobs.
-#include <sys/socket.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
@@ -47,7 +45,7 @@ relay_shell::connection* relay_shell::find_connection(node_id node) noexcept {
 void relay_shell::dial(node_id node) {
   auto* w = find_connection(node);
   if (w == nullptr) {
-    connections_.push_back(std::make_unique<connection>(node, writer_, scratch_));
+    connections_.push_back(std::make_unique<connection>(node, writer_, scratch_, is_fenced_));
     w = connections_.back().get();
   }
   const auto& decided = relay_->decided();
@@ -60,11 +58,13 @@ void relay_shell::dial(node_id node) {
 
 void relay_shell::poll_connections() {
   const std::size_t first = first_polled_server + servers_.size();
+  const bool may_time_out = now_ms_ >= relay_->wake_ms();
   // Connections that were created during this turn are not in polled_ yet.
   for (std::size_t i = first; i < polled_.size(); ++i) {
     auto& w = *connections_[i - first];
     if (w.to.fd() < 0) continue;
-    if (polled_[i].revents != 0 && polled_[i].fd == w.to.fd()) read_connection(w);
+    if ((may_time_out && w.to.recall()) || (polled_[i].revents != 0 && polled_[i].fd == w.to.fd()))
+      read_connection(w);
     if (w.to.fd() < 0 || w.to.now() == link::state::ready) continue;
     if (now_ms_ >= w.last_activity_ms + replication::silence_ms ||
         now_ms_ >= w.dialled_ms + open_within_ms)
@@ -151,15 +151,6 @@ void relay_shell::close(connection& w) {
       stop_reading(ops_[i]);
       read_remote(i);
     }
-}
-
-/// Resets the connection, which also discards the data in the kernel's send buffer.
-void relay_shell::reset_connection(connection& w) {
-  if (w.to.fd() < 0) return;
-  const linger reset_on_close{1, 0};
-  ::setsockopt(w.to.fd(), SOL_SOCKET, SO_LINGER, &reset_on_close, sizeof reset_on_close);
-  w.to.close();
-  w.was_reset = true;
 }
 
 void relay_shell::on_connection_lost(connection& w, const error& why) {

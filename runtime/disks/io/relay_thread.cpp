@@ -33,7 +33,7 @@ class relay_thread::impl {
     if (!wake_ || !updated_)
       return tl::unexpected(
           make_error(errc::unavailable, "no file descriptors are available for the disk relay"));
-    auto shell = relay_shell::open(std::move(s), wake_.get());
+    auto shell = relay_shell::open(std::move(s), wake_.get(), freeze_->is_frozen);
     if (!shell) return tl::unexpected(shell.error());
     shell_ = std::move(*shell);
     return thread_.start([this] { run(); });

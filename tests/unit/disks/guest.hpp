@@ -151,6 +151,7 @@ class guest {
   /// Simulate QMP "stop" and "cont". stop() returns once no request is in flight.
   void stop() { gate_.close(); }
   void resume_guest() { gate_.open(); }
+  [[nodiscard]] gate& requests() { return gate_; }
   [[nodiscard]] nbd_client& client() { return client_; }
 
  private:

@@ -29,7 +29,7 @@ class relay_by_hand {
         .disks = {}, .self = node_id{1}, .cluster = cluster, .tls = {}, .owner = "{}"};
     s.checkpoint_every_ms = 3'600'000;  // a checkpoint allocates
     s.disks.push_back({disk_->directory(), std::move(pair->first)});
-    auto shell = relay_shell::open(std::move(s), wake_.get());
+    auto shell = relay_shell::open(std::move(s), wake_.get(), is_frozen_);
     CHECK(shell.has_value());
     shell_ = std::move(*shell);
     commands_.decided = cluster_.decided();
@@ -68,6 +68,7 @@ class relay_by_hand {
   tl::expected<replica_file, error> disk_ =
       replica_file::open(local_dir_.path(), disk_uuid, disk_bytes, "{}");
   unique_fd wake_{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+  const std::atomic<bool> is_frozen_{false};
   std::unique_ptr<relay_shell> shell_;
   relay_shell::commands commands_;
   std::optional<nbd_client> client_;

@@ -336,6 +336,79 @@ TEST(relay, replicates_over_tls_and_rejects_the_wrong_nodes_certificate) {
   })) << one.vm.why(2);
 }
 
+/// A VM whose disk has two more replicas, both behind TLS.
+struct three_nodes_with_tls {
+  three_nodes_with_tls() {
+    cluster_state.add_copy(2, second.address());
+    cluster_state.add_copy(3, third.address());
+    one.emplace(cluster_state, local, files.put(ca, ca.node(1)));
+  }
+  /// Sends 16 overlapping writes at once, of which every third is small.
+  void begin_writes(char first_letter) {
+    for (std::size_t i = 0; i < writes; ++i) {
+      const std::string data(i % 3 == 0 ? record_bytes : limits::MiB,
+                             static_cast<char>(first_letter + static_cast<char>(i)));
+      const auto offset = i * 7 % writes * limits::MiB / 2;
+      one->inside.client().begin_write(offset, data);
+      expected.replace(offset, data.size(), data);
+    }
+  }
+  void end_writes() {
+    for (std::size_t i = 0; i < writes; ++i) one->inside.client().end_write();
+  }
+  [[nodiscard]] bool all_have_the_writes() const {
+    return std::ranges::all_of(std::array{&local, &on_second, &on_third},
+                               [this](const auto* d) { return content(data_in(*d)) == expected; });
+  }
+
+  static constexpr std::size_t writes = 16;
+  const net::test::test_authority ca;
+  const net::test::files files;
+  directory local, on_second, on_third;
+  remote_node second{node_id{2}, on_second.path(), 0, net::test::credentials_of(ca, ca.node(2))};
+  remote_node third{node_id{3}, on_third.path(), 0, net::test::credentials_of(ca, ca.node(3))};
+  small_cluster cluster_state{disk_bytes};
+  std::optional<one_vm> one;
+  std::string expected = std::string(disk_bytes, '\0');
+};
+
+TEST(relay, large_and_small_writes_in_flight_reach_all_replicas_in_order) {
+  three_nodes_with_tls t;
+  ASSERT_TRUE(t.one->begin() && t.one->vm.await_in_sync(2) && t.one->vm.await_in_sync(3));
+  for (const char letter : {'a', 'A', '0'}) {
+    t.begin_writes(letter);
+    t.end_writes();
+    EXPECT_TRUE(t.all_have_the_writes()) << letter;
+  }
+}
+
+TEST(relay, a_freeze_during_large_writes_resets_the_links_and_loses_nothing) {
+  three_nodes_with_tls t;
+  ASSERT_TRUE(t.one->begin() && t.one->vm.await_in_sync(2) && t.one->vm.await_in_sync(3));
+  std::optional<gate::pass> in_flight{t.one->inside.requests()};  // a pause must wait for them
+  t.begin_writes('a');
+  t.one->vm.relay().freeze(true);
+  const auto connections = [&t] {
+    return t.second.server().connections() + t.third.server().connections();
+  };
+  for (int i = 0; i < 2'000 && connections() > 0; ++i)
+    std::this_thread::sleep_for(std::chrono::milliseconds{10});
+  EXPECT_EQ(connections(), 0U);
+  const auto generation = t.cluster_state.decided().generation;
+  t.one->vm.relay().freeze(false);
+  t.end_writes();
+  in_flight.reset();
+  ASSERT_TRUE(t.one->vm.await(
+      [&](const auto&) { return t.cluster_state.decided().generation > generation; }));
+  ASSERT_TRUE(t.one->vm.await([&t](const auto& now) {
+    return !now.proposal && t.cluster_state.is_in_sync(2) && t.cluster_state.is_in_sync(3) &&
+           std::ranges::all_of(now.replicas, [](const auto& r) {
+             return r.status == replication::replica_status::mode::mirroring;
+           });
+  }));
+  EXPECT_TRUE(t.all_have_the_writes());
+}
+
 TEST(relay, a_network_partition_is_detected_and_the_old_connection_is_replaced) {
   directory local, remote;
   remote_node other{node_id{2}, remote.path()};
