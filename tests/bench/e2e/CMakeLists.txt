@@ -27,6 +27,14 @@ add_executable(guest_disk guest_disk.cpp)
 target_link_options(guest_disk PRIVATE -static)
 add_dependencies(guest_disk blixard)  # so that `tests/bench/all` also builds the program under test
 
+# A boot image, so none of the project's compiler options apply.
+add_custom_command(OUTPUT bare_guest.bin
+  COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -m32 -march=i686 -O2 -Wall -ffreestanding -fno-pic -fno-exceptions
+    -fno-stack-protector -fcf-protection=none -c ${CMAKE_CURRENT_SOURCE_DIR}/bare_guest.cpp -o bare_guest.o
+  COMMAND ld -m elf_i386 -T ${CMAKE_CURRENT_SOURCE_DIR}/bare_guest.ld bare_guest.o -o bare_guest.bin
+  DEPENDS bare_guest.cpp bare_guest.ld VERBATIM)
+add_custom_target(bare_guest ALL DEPENDS bare_guest.bin)
+
 add_executable(scheduler_settings scheduler.cpp ${CMAKE_SOURCE_DIR}/apps/cli/histogram.cpp)
 target_link_libraries(scheduler_settings PRIVATE CAF::core)
 blixard_add_test(bench_scheduler_smoke FULL COMMAND scheduler_settings --smoke)
@@ -47,6 +55,8 @@ smoke(compare --etcd-load ${etcd_load} ${floor})
 smoke(against_raft ${floor})
 smoke(availability ${floor})
 smoke(forwarding ${floor})
+smoke(against_ceph --guest ${CMAKE_CURRENT_BINARY_DIR}/bare_guest.bin)
+smoke(distant_replica --guest ${CMAKE_CURRENT_BINARY_DIR}/bare_guest.bin)
 smoke(disks ${guest} ${floor})
 smoke(backups ${guest})
 smoke(standby)

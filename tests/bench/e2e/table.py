@@ -386,14 +386,15 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 # These may be absent: they cannot run on every host, or (the first two) take too long for scripts/bench.
 OPTIONAL = ("large_snapshot", "cluster_size", "network", "suspend", "screen", "many_viewers", "imports", "limits",
             "warm", "web_ui", "stacks", "many_vms", "nomad", "against_release", "against_raft", "terraform_plan",
-            "rebuilds")
+            "rebuilds", "against_ceph", "distant_replica")
 END_TO_END: dict[str, Callable[[Report], Iterable[Report]]] = {
     "compare": lambda report: [*end_to_end_rows(report), *memory_rows(report)], "availability": availability_rows,
     "catching_up": catching_up_rows, "forwarding": forwarding_rows, "beside_lists": beside_lists_rows,
     "images": images_rows, "disks": disks_rows, "backups": backups_rows, "standby": standby_rows,
     "network": network_rows, "many_nodes": many_nodes_rows, "cluster_size": many_nodes_rows, "events": events_rows,
     "suspend": suspend_rows, "warm": warm_rows, "permissions": permissions_rows, "large_snapshot": large_snapshot_rows,
-    "against_raft": against_raft_rows, "large_index": large_index_rows, "hotpaths": lambda report: report["rows"],
+    "against_raft": against_raft_rows, "large_index": large_index_rows,
+    **dict.fromkeys(("hotpaths", "against_ceph", "distant_replica"), lambda report: report["rows"]),
     **dict.fromkeys(("screen", "many_viewers", "imports", "limits", "rebuilds", "http_api", "migrations", "web_ui",
                      "stacks", "terraform_plan", "many_vms", "long_lists"), paired_rows),
     **dict.fromkeys(("nomad", "against_release"), metric_rows)}

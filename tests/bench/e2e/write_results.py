@@ -38,7 +38,9 @@ def target_in_words(row: Report) -> str:
 def cells(row: Report) -> dict[str, str]:
     baseline = [name + number(row[key], row["unit"]) for key, name in BASELINES.items() if row.get(key) is not None]
     return {"Measurement": re.sub("^ +", "… ", row["metric"]), "Blixard": number(row["ours"], row["unit"]),
-            "Baseline": ", ".join(baseline), "Ratio": number(row.get("ratio")), "Target": target_in_words(row),
+            "Baseline": ", ".join(baseline), "Ratio": number(row.get("ratio")),
+            "CPU time of each": ", ".join(number(us, "us") for us in row.get("cpu_us", ())),
+            "Target": target_in_words(row),
             "Result": {None: "", True: "met", False: "**missed**"}[row.get("met")]}
 
 
