@@ -8,7 +8,7 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, Case, Cluster, Exited, Node, eventually, main, run  # noqa: E402
+from harness import BIN, Case, Cluster, Exited, Node, eventually, free_port, main, run  # noqa: E402
 from released import LEVEL_MIN, RELEASED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
@@ -69,6 +69,10 @@ class MixedVersions(Case):
                 ("ok", f"disk set {tag}-d --size 2M"),
                 ("fail", f"disk set {tag}-d --size 1M"),
                 ("ok" if tag == "three" else "fail", f"disk set {tag}-d --backup off"),
+                ("ok" if tag == "three" else "fail", f"disk set {tag}-d --size +1M"),
+                ("ok", f"notify create {tag} --webhook http://127.0.0.1:{free_port()}/hook"),
+                ("ok" if tag == "three" else "fail", f"notify set {tag} --format slack"),
+                ("ok", f"notify delete {tag}"),
                 ("ok", f"disk detach {tag}-d"),
                 ("fail", "disk detach none"),
                 ("ok", f"disk attach {tag}-d {tag}"),
