@@ -347,6 +347,8 @@ bool start_vm_migration(const command_context& w, const pb::VmMove& request, pb:
   if (can_be_replicated(vm) && !is_replicated(vm) && vm.desired() != pb::DESIRED_STOPPED)
     vm.set_restarts(vm.restarts() + 1);
   if (can_be_replicated(vm) && replica_on(vm, to) == nullptr) {
+    // A first disk that the stopped VM has just got, such as that of a TPM, has no replica yet.
+    if (w.level() >= workflows_level) record_disk_location(vm);
     pb::CopyPlace place;
     place.set_generation(vm.copies_generation());
     place.set_add(to.value());

@@ -52,6 +52,17 @@ TEST_F(tpm_cluster, a_vm_with_a_tpm_runs_only_on_nodes_with_swtpm) {
   EXPECT_THAT(pc.misplaced(0).DebugString(), HasSubstr("does not have swtpm"));
 }
 
+TEST_F(tpm_cluster, a_stopped_vm_whose_only_disk_is_its_new_tpm_keeps_a_replica_when_it_migrates) {
+  join_node(1, "qemu { swtpm: true }");
+  const auto home = create("backend: BACKEND_QEMU").vm().node();
+  report_with("");
+  stop();
+  const auto field = std::to_string(pb::VmSpec::kTpmFieldNumber);
+  ASSERT_EQ(set("spec { tpm: true } fields: " + field).message(), "");
+  ASSERT_EQ(run_text("vm_move { name: 'pc' to: " + std::to_string(3 - home) + " }").message(), "");
+  EXPECT_TRUE(is_in_sync_on(f.vm("pc"), node_id{home}));
+}
+
 TEST_F(tpm_cluster, a_vm_gets_no_tpm_on_a_node_without_swtpm) {
   create("disk_bytes: 1048576 placement { node: 1 }");
   report_with("");
