@@ -84,6 +84,8 @@ const std::vector<fault_scenario>& fault_scenarios() {
       {"cluster power-off"},
       {"cluster rekey"},
       {"problem silence node.no_kvm"},
+      {"notify set ops --severity critical",
+       {"notify create ops --webhook https://chat.example.org/x"}},
       {"notify test ops", {"notify create ops --webhook https://chat.example.org/x"}},
       {"token create alice"},
       {sso + "org", {sso + "com"}},
@@ -156,7 +158,10 @@ class agreeable_cluster : public backed_up_cluster {
     if (q.has_backup_read())
       return as(q.backup_read().path().empty() ? "backup_piece { is_last: true }"
                                                : "backup_piece { data: '1\\nx' is_last: true }");
-    if (q.has_notify_list()) return as("notifiers { items { name: 'ops' tested_id: '9999' } }");
+    if (q.has_notify_list())
+      return as(
+          "notifiers { items { name: 'ops' tested_id: '9999' "
+          "server: 'https://chat.example.org' } }");
     if (q.has_rekey() || q.has_sso_check() || q.has_job_end()) return {};
     if (const auto& job = q.job_start();
         (q.has_job_start() && !job.restore().has_restore()) || q.has_job_show())
