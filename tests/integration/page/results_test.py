@@ -131,6 +131,34 @@ class Results(ShopCase):
         b.click("List them all")
         b.sees("(more-[123] has failed.*){3}", ".issues")
 
+    def test_a_form_leaves_alone_the_vm_that_has_taken_its_vms_name(self):
+        b = self.b
+        self.stopped("shop/web", "shop/next", "shop/db")
+        for path, clicks, button in (("vms?q=web", ("Select all", "Delete"), "Delete"),
+                                     ("vms", ("Select all", "Delete"), "Delete"), ("vm/shop/web", ("Edit",), "")):
+            self.open(path)
+            b.sees("web", "main h1, .rows")
+            for title in clicks:
+                b.click(title)
+            b.sees("web", "dialog")
+            self.demo.run_batch(["vm rename shop/web old", "vm rename shop/next web", "vm rename shop/old next"])
+            if path == "vms":
+                b.fill("Type 3 to confirm", "3")
+            if button:
+                b.click(button, "dialog .primary")
+            b.sees("its name has passed to another object", "[role=alert]")
+            self.assertEqual(len(self.blixard("vm list")["vms"]), 3)
+
+    def test_the_items_of_a_list_stay_as_they_were_typed(self):
+        b = self.b
+        self.stopped("web", flags="--command true")
+        self.open("vm/default/web")
+        b.click("Edit")
+        b.fill("Label", "owner=Bob's, note=it's; dir=C:\\temp dsn=host=db;user=app both=\"a 'b', c\"")
+        self.submit("Save")
+        self.assertEqual(self.demo.vm("web")["labels"], {
+            "owner": "Bob's", "note": "it's", "dir": "C:\\temp", "dsn": "host=db;user=app", "both": "a 'b', c"})
+
     def test_a_form_comes_back_after_an_upload_is_cancelled(self):
         b = self.b
         b.call("/execute/async", {"args": [], "script": """const done = arguments[0];

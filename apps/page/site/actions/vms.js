@@ -1,6 +1,7 @@
 // Lifecycle actions on one or many VMs: start, stop, restart, pause, suspend, resume and delete.
 import { openForm, runOrAsk } from '../components/form.js';
 import { notifyDone } from '../components/run.js';
+import { Failure, NAME_REUSED, read, readAll } from '../data/api.js';
 import { fullName, vmParams } from '../data/cluster.js';
 import { capitalize, plural, shortList } from '../lib/format.js';
 import { currentRoute, link, listLink, navigate, vmLink } from '../lib/route.js';
@@ -26,11 +27,26 @@ function byTenant(vms) {
   }));
 }
 
+/**
+ * Commands name their VMs, and a name can pass to another VM while a form is open. For a single VM, the cluster then
+ * checks the revision that this returns.
+ */
+async function checkIdentities(vms) {
+  const current = vms.length === 1 ? [await read('vm show', vmParams(vms[0]))]
+    : (await readAll('vm list', { fields: 'id,name,tenant' })).vms;
+  const ids = new Map(current.map(vm => [fullName(vm), vm.id]));
+  if (vms.some(vm => (ids.get(fullName(vm)) ?? vm.id) !== vm.id)) {
+    throw new Failure({ op: 'fail', error: { code: 'conflict', message: NAME_REUSED } });
+  }
+  return vms.length === 1 ? current[0].revision : null;
+}
+
 export const runVmAction = (verb, vms) => runOrAsk(`vm ${verb}`, byTenant(vms), `${subject(vms)}: ${verb} requested`, {
   title: `${capitalize(verb)} ${subject(vms)}?`,
   text: vms.length > 1 ? shortList(vms.map(fullName), 8) : '',
   button: capitalize(verb),
   without: ['label', 'tenant'],
+  precondition: () => checkIdentities(vms),
   ...verb === 'delete' && { done: (result, line) => onDeleted(vms, result, line) },
 });
 

@@ -3,9 +3,10 @@
 //
 // The node refuses the command if somebody else has changed the object in the meantime (If-Match). The form then merges
 // their changes into its fields, lists by item, and shows them before the user saves again.
-import { Failure, read } from '../data/api.js';
+import { Failure, NAME_REUSED, read } from '../data/api.js';
 import { commandLine, commands } from '../data/commands.js';
 import { h } from '../lib/view.js';
+import { errorNotice } from './error_notice.js';
 import { MASK, labelOf, typedOf, valueOf } from './fields.js';
 import { openForm } from './form.js';
 import { notifyFailed } from './run.js';
@@ -55,7 +56,7 @@ function planOf(fields, stored, typed) {
   const emptied = changed.find(field => !changeIn(field) && !isReplaced(field));
   const cause = hidden && changed.find(one => one.edit.with?.includes(hidden.name));
   const reason = emptied?.isSwitch ? 'Tick this, or fill in what replaces it.' : emptied ? 'This cannot be left empty.'
-    : cause ? `Enter this again, or empty it, because “${labelOf(cause)}” changes.`
+    : cause ? `Enter this again${hidden.edit.reset ? ', or empty it' : ''}, because “${labelOf(cause)}” changes.`
       : 'Enter the whole value in place of the dots.';
   return { values, refused: emptied ?? hidden, reason };
 }
@@ -97,9 +98,14 @@ export async function openEditForm(command, { show, pick = result => result, wit
   if (!object) return;
   let stored = valuesIn(declared, object);
   let differences = [];
+  let typedSecrets = [];
+  let isAnother = false;  // another object has this name now
 
   async function merge(fields, typed) {
-    object = await load() ?? object;
+    const reloaded = await load() ?? object;
+    isAnother = reloaded.id !== object.id;
+    if (isAnother) return;  // the old revision stays, so that nothing can be saved
+    object = reloaded;
     const [base, theirs] = [stored, stored = valuesIn(declared, object)];
     const mine = Object.fromEntries(fields.map(field => [field.name, valueOf(field, typed[field.name])]));
     const changed = fields.filter(({ name }) => !isSame(base[name], theirs[name]));
@@ -109,6 +115,7 @@ export async function openEditForm(command, { show, pick = result => result, wit
     for (const field of fields.filter(({ name }) => !isSame(base[name], mine[name]))) onInput(field, typed);
     differences = changed.map(field =>
       differenceOf(field, base[field.name], theirs[field.name], valueOf(field, typed[field.name])));
+    typedSecrets = fields.filter(({ name }) => isMasked(theirs[name]) && !isSame(base[name], mine[name])).map(labelOf);
   }
 
   const undoing = declared.flatMap(({ name, edit }) =>
@@ -132,9 +139,10 @@ export async function openEditForm(command, { show, pick = result => result, wit
       },
       changed: (fields, typed) => fields.filter(one => !isSame(stored[one.name], valueOf(one, typed[one.name]))),
       merge,
-      conflictView: () => h('div.notice.warn', { role: 'alert' },
+      conflictView: () => isAnother ? errorNotice({ message: NAME_REUSED }) : h('div.notice.warn', { role: 'alert' },
         h('h3', 'Somebody else has changed these settings in the meantime. Nothing was saved.'),
         differences.length > 0 && h('dl.reasons', differences),
+        typedSecrets.map(label => h('p', `They may have changed a secret in “${label}”, which your input replaces.`)),
         h('p', differences.length ? 'The form now has their changes and yours. Check it, and save again.'
           : 'Their change does not show in this form. Your input is kept; save again.')),
     },

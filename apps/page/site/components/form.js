@@ -37,6 +37,7 @@ const BACKGROUND_COMMANDS = ['policy run'];
  * @property {Object<string, string>} [labels]  replace the labels that follow from the fields' names
  * @property {(values: object) => any} [preview]  renders a preview of the command's effect
  * @property {(result: any, values: object) => any} [dryRun]  renders the result of a dry run, made while the user types
+ * @property {() => Promise<number | null>} [precondition]  throws to refuse; returns the revision to require
  * @property {object} [editor]     makes the form edit an object; see edit_form.js
  * @property {(result: any, line: string, values: object) => void} [done]  replaces the default notification
  */
@@ -153,7 +154,8 @@ async function submit(form) {
       form.task = task;
       redraw();
     };
-    const result = await sendAll(command.name, requests, form.keys, { revision: form.editor?.revision(), onTask });
+    const revision = form.editor?.revision() ?? await form.precondition?.();
+    const result = await sendAll(command.name, requests, form.keys, { revision, onTask });
     if (result?.dry_run || !form.done && (command.reads || hasContent(result))) {
       form.result = result;
       if (form.isClosed && !command.reads) toast(() => [resultView(result), commandBox(line)], { persistent: true });
@@ -164,7 +166,7 @@ async function submit(form) {
       else notifyDone('Done', line);
     }
   } catch (failure) {
-    if (failure.hasOtherRevision) await form.editor.merge(form.fields, form.typed);
+    if (failure.hasOtherRevision) await form.editor?.merge(form.fields, form.typed);
     Object.assign(form, { failure, failedField: locate(form, failure) });
     if (form.isClosed) notifyFailed(failure, line);
   }
@@ -213,8 +215,8 @@ function formView(form) {
       word && confirmation(form, word, !focused),
       first.length > 0 && preview,
       failure && form.task && stepsView(form.task),
-      failure && !failedField && h('div.outcome', { key: failure, mount: reveal }, failure.hasOtherRevision
-        ? form.editor.conflictView() : errorNotice(failure)),
+      failure && !failedField && h('div.outcome', { key: failure, mount: reveal },
+        failure.hasOtherRevision && form.editor ? form.editor.conflictView() : errorNotice(failure)),
       form.result && h('div.outcome', { key: form.result, mount: reveal }, resultView(form.result)),
     ]),
     h('footer',

@@ -3,14 +3,12 @@
 import { withNodeNames } from '../data/cluster.js';
 import { commands, parseCommand } from '../data/commands.js';
 import { mayRun } from '../data/permissions.js';
-import { parameterLabel } from '../data/terms.js';
+import { fieldText, withLabels } from '../data/terms.js';
 import { capitalize, shortList } from '../lib/format.js';
 import { h } from '../lib/view.js';
 
 /** A button's form shows these, and its label need not. */
 const UNSPOKEN = ['tenant', 'wait', 'yes'];
-/** A flag with its placeholder, or else text in quotes, which is the user's. */
-const FLAG_OR_QUOTE = /(?<!\w)(?:'[^']*'|"[^"]*"|(--[a-z][a-z0-9-]*)(?: [A-Z][A-Z=:]*\b)?)/g;
 
 let openForm = null;
 
@@ -18,14 +16,6 @@ let openForm = null;
 export function setFormOpener(opener) {
   openForm = opener;
 }
-
-const fieldText = ({ name }) => `“${parameterLabel(name)}”`;
-
-/** Other flags stay, because they belong to a node or to another program. */
-const withLabels = (text, commandName) => text.replace(FLAG_OR_QUOTE, (all, flag) => {
-  const field = flag && commands.get(commandName)?.fields.find(one => one.flag === flag);
-  return field ? fieldText(field) : all;
-});
 
 /** Returns "vm set web with “Memory” 2G" for `vm set web --memory 2G`. */
 function commandText({ command, values }) {
@@ -38,7 +28,7 @@ function commandText({ command, values }) {
 
 /** What is quoted but is no command of the web UI is meant for a terminal, and stays as it is. */
 const partsOf = (text, commandName, commandView) => withNodeNames(text).split(/`([^`]+)`/).map((part, i) => {
-  if (i % 2 === 0) return withLabels(part, commandName);
+  if (i % 2 === 0) return withLabels(part, commands.get(commandName)?.fields ?? []);
   const parsed = parseCommand(part);
   return parsed ? commandView(parsed) : h('code', part);
 });

@@ -10,6 +10,8 @@ const CONNECTION_LOST = {
   error: { code: 'connection_lost', message: 'The connection to this node was lost' },
 };
 
+export const NAME_REUSED = 'Since this form was opened, its name has passed to another object. Nothing was changed.';
+
 export class Failure extends Error {
   /** Takes a response whose `op` is not "ok". An `op` of "info" means that the outcome is unknown. */
   constructor({ op, error, result = null, migration = null }, status = 0, command = '') {

@@ -2,6 +2,7 @@
 // converts between request parameters and command lines.
 import { quoted, split } from '../lib/shell.js';
 import { apiFetch } from './api.js';
+import { withLabels } from './terms.js';
 
 /** Routes that are streams or are not commands. */
 const WITHOUT_FORM = ['login', 'logout', 'sign-in', 'vm console', 'event follow'];
@@ -32,6 +33,7 @@ function commandOf(words, method, operation) {
   const members = method === 'post' ? membersOfBody(operation)
     : operation.parameters.map(one => ({ ...one.schema, ...one }));
   const fields = members.filter(one => !one['x-api-only']).map(one => fieldOf(one));
+  for (const field of fields) field.help = withLabels(field.help, fields);
   const { 'x-consequence': consequence, 'x-task': task, 'x-role': needs } = operation;
   const hasDryRun = members.some(one => one['x-api-only'] && one.name === 'dry_run');
   if (fileAt === undefined) {

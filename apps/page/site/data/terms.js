@@ -28,3 +28,14 @@ const SPELLING = {
 /** Returns the label of a command's parameter: "SSH key" for ssh_key. */
 export const parameterLabel = name => name.replace(/(?<=secret)_file$/, '').split('_')
   .map((word, i) => SPELLING[word] ?? (i ? word : capitalize(word))).join(' ');
+
+export const fieldText = ({ name }) => `“${parameterLabel(name)}”`;
+
+/** A flag with its placeholder, or else text in quotes, which is the user's. */
+const FLAG_OR_QUOTE = /(?<!\w)(?:'[^']*'|"[^"]*"|(--[a-z][a-z0-9-]*)(?: [A-Z][A-Z=:]*\b)?)/g;
+
+/** Replaces the flags of these fields with their labels. Others stay, because they belong to another program. */
+export const withLabels = (text, fields) => text.replace(FLAG_OR_QUOTE, (all, flag) => {
+  const field = flag && fields.find(one => one.flag === flag);
+  return field ? fieldText(field) : all;
+});

@@ -11,9 +11,18 @@ export function split(line) {
     (_, single, double, escaped) => single ?? double?.replace(/\\(["\\])/g, '$1') ?? escaped));
 }
 
-/** Splits a list as people type it: at commas, semicolons and spaces, except within quotes or braces. */
-export const splitList = text => split(text.replace(/('[^']*'|"(?:\\.|[^"\\])*"|\\.|\{[^{}\s]*\})|[,;]/gs,
-  (_, kept) => kept ?? ' '));
+const QUOTED_ITEM = /([^\s,;='"]+=)?(?:'([^']*)'|"((?:\\.|[^"\\])*)")(?=[\s,;]|$)/;
+const KEY_AND_VALUE = /[^\s,;={]*=(?:\{[^{}\s]*\}|[^\s,;]|;(?=\S))*/;
+const PLAIN_ITEM = /(?:\{[^{}\s]*\}|[^\s,;])+/;
+const ITEM = new RegExp([QUOTED_ITEM, KEY_AND_VALUE, PLAIN_ITEM].map(part => part.source).join('|'), 'gs');
+
+/**
+ * Splits a list as people type it: at commas, semicolons and spaces. Quotes count only around a whole item or a whole
+ * value, so that an apostrophe, a backslash and a semicolon within a value stay as they are.
+ */
+export const splitList = text => [...text.matchAll(ITEM)].map(([all, key = '', single, double]) =>
+  single === undefined && double === undefined ? all : key + (single ?? double.replace(/\\(["\\])/g, '$1')));
 
 /** The inverse of splitList(). */
-export const joinList = items => items.map(item => /^[^\s,;'"\\]+$/.test(item) ? item : inQuotes(item)).join(', ');
+export const joinList = items => items.map(item => /^[^\s,;'"]+$/.test(item) ? item
+  : item.includes("'") ? `"${item.replace(/["\\]/g, '\\$&')}"` : `'${item}'`).join(', ');

@@ -5,6 +5,7 @@ import { edit } from '../actions/vm_form.js';
 import { APPLIES, newestDeletedFirst, runVmAction, undelete } from '../actions/vms.js';
 import { changeButton, changeMenu } from '../components/buttons.js';
 import { consoleCard } from '../components/console.js';
+import { closeAllDialogs, hasDialog } from '../components/dialog.js';
 import { displayCard } from '../components/display.js';
 import { errorNotice, rejections } from '../components/error_notice.js';
 import { eventList, linesOfEvents } from '../components/events.js';
@@ -12,7 +13,9 @@ import { objectHeading } from '../components/heading.js';
 import { messageView, sentenceView } from '../components/message.js';
 import { vmStatsCard } from '../components/stats.js';
 import { taskCard } from '../components/tasks.js';
+import { toast } from '../components/toasts.js';
 import { card, stateBadge } from '../components/widgets.js';
+import { NAME_REUSED } from '../data/api.js';
 import { fullName, nodeName, tasks, vmParams, vmReason, vmSince, vmState } from '../data/cluster.js';
 import { now } from '../data/connection.js';
 import { cachedQuery } from '../data/query.js';
@@ -29,11 +32,23 @@ const PROBLEM_TITLES = {
   unhealthy: 'Why this VM is unhealthy',
 };
 
+let lastShown = null;
+
+/** The forms of this screen name their VM, so they would change the one that has taken its name. */
+function closeFormsOfOtherVm(vm) {
+  const isAnother = lastShown && fullName(lastShown) === fullName(vm) && lastShown.id !== vm.id;
+  lastShown = vm;
+  if (!isAnother || !hasDialog()) return;
+  closeAllDialogs();
+  toast(() => errorNotice({ message: NAME_REUSED }), { persistent: true });
+}
+
 export function vmScreen(tenant, name) {
   const wanted = { tenant, name };
   const { value: vm, failure } = cachedQuery('vm show', vmParams(wanted), { everyMs: 5000 });
   const title = fullName(wanted);
   if (!vm) return { title, content: [heading(wanted), failure && notFound(wanted, failure)] };
+  closeFormsOfOtherVm(vm);
   const isUp = WITH_CONSOLE.includes(vm.phase);
   return {
     title,
