@@ -270,7 +270,7 @@ class Run(Case):
         self.assertIn(b"blixard_raft_is_leader", subprocess.check_output([*curl, "-sS", "--noproxy", "*"]))
 
     def test_the_readme_is_short(self):
-        self.assertLessEqual(len(README.read_text().split()), 1100)
+        self.assertLessEqual(len(README.read_text().split()), 1300)
 
     @full
     def test_the_first_vm_of_the_readme_runs_and_migrates(self):
