@@ -66,7 +66,7 @@ class WebUiTest(PageCase):
         b.click("Edit the VM")
         b.fill("Memory", "1G")
         b.fill("Require", BACKSPACE)
-        b.sees(r"^blixard vm set reports --memory 1G --no-requirements$", "dialog .command pre")
+        b.sees(r"^blixard vm set reports --memory 1G --no-require ssd$", "dialog .command pre")
         b.keys(ENTER)
         b.sees("running on host-", ".subtitle")
         self.assertEqual((b.count(".diagnosis"), self.demo.vm("reports")["memory_bytes"]), (0, 1 << 30))
