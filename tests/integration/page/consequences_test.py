@@ -43,7 +43,7 @@ def command_of(row):
 
 
 def as_on_the_page(text):
-    return text.replace("node host-", "host-").replace("`", "")
+    return text.replace("node host-", "host-").replace("`", "").replace("--no-drain", "“No drain”")
 
 
 class SmallCluster(DemoCluster):

@@ -43,7 +43,7 @@ class Demo(Case):
         acknowledged, found = re.search(r"acknowledged: (\d+) records\non the disk: +(\d+) ", output).groups()
         self.assertEqual(found, acknowledged)
         self.assertGreaterEqual(int(found), 30)
-        self.assertRegex(output, r"(?s)outage: .*identical.*bench kv.*entries per sync +\d.*is_leader 1")
+        self.assertRegex(output, r"(?s)outage: .*identical.*bench kv.*entries per sync +\d.*is_leader.:true")
 
     @full
     def test_a_lost_write_fails_it(self):
