@@ -2,11 +2,9 @@
 // each replica in turn. Small requests stay on that thread, because a handover costs more than they
 // do.
 //
-//   owner's thread   lend() ─► send(), wake() ...        collect(), next() ...   has the stream
-//   again
-//                      ▼         ▼                            ▲                        ▲
-//   this thread      writes the stream's queue, and reads the replies ─► all is sent, and a reply
-//   came
+//   owner's thread   lend() ─► send(), wake() ...    collect(), next() ...    owns the stream
+//                      ▼         ▼                        ▲                     ▲
+//   this thread      writes the queue, and reads the replies ─► all is sent, and a reply came
 //
 // A TLS stream cannot be used by two threads, so this one borrows it for both directions. It checks
 // the fence before each `step_bytes`, and so stops even if the owner's thread is blocked.
