@@ -8,6 +8,7 @@
 
 #include "messages/domain/alerts.hpp"
 #include "messages/domain/firewall_rules.hpp"
+#include "messages/domain/identity.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/saved_state.hpp"
@@ -136,6 +137,7 @@ void site_plan::add_existing(const pb::Vm& vm) {
     if (known.is_former) unrestored_.insert(shown_name(known.tenant, disk.name()));
   }
   if (!vm.uuid().empty()) names_[known.tenant + "/" + vm.uuid()] = shown_name(vm.spec());
+  if (!known.has_lost_disks) identities_[known.tenant + "/" + identity_of(vm)] = known.shown;
 }
 
 pb::StoreErrand site_plan::listing_for(const site_vm* vm) const {
@@ -307,6 +309,18 @@ void site_plan::match_existing() {
                 deleted.text() + "; --vm restores one");
 }
 
+/// The catalog may list a VM under several names, for example if it was renamed after a failover.
+/// Precondition: the newest backup comes first.
+void site_plan::skip_former_names() {
+  for (auto& vm : vms) {
+    const auto& identity = identity_of(vm.manifest.had);
+    if (vm.result || vm.is_skipped || vm.is_disk() || identity.empty()) continue;
+    const auto [same, is_new] = identities_.emplace(vm.tenant + "/" + identity, vm.shown());
+    vm.is_skipped = !is_new && !vm.replaces && !vm.former;
+    if (vm.is_skipped) add_note("skipped " + vm.shown() + ": it is the same VM as " + same->second);
+  }
+}
+
 /// A disk that has left its VM since that was backed up comes from the VM's backup.
 void site_plan::add_detached_disks() {
   std::vector<site_vm> more;
@@ -363,6 +377,7 @@ void site_plan::select(std::int64_t now_ms) {
   std::ranges::stable_sort(vms, std::greater{},
                            [](const site_vm& vm) { return vm.backup.taken_ms(); });
   match_existing();
+  skip_former_names();
   add_detached_disks();
   std::erase_if(vms, [](const site_vm& vm) { return vm.is_skipped; });
   resolve_disk_names();

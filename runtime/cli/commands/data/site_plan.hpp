@@ -7,6 +7,7 @@
 //   was deleted before that saved its state        skipped
 //   is of another site on the same target          skipped, unless --cluster names that
 //   exists, also under another name                skipped, except in a failback
+//   has a newer backup under another name          skipped
 //
 // The third to fifth row need the saved state, which only --replace with --others-are-off reads.
 // A failback (--replace without --accept-loss) gives the stopped VMs their backups' disks and
@@ -120,6 +121,7 @@ class site_plan {
   void claim(site_vm& vm, existing_vm& known) const;
   void match_for_failback(site_vm& vm);
   void match_existing();
+  void skip_former_names();
   void add_detached_disks();
   void resolve_disk_names();
   [[nodiscard]] bool plan_rule(const site_vm& vm, const pb::Rule& rule);
@@ -133,7 +135,9 @@ class site_plan {
   std::map<std::uint64_t, bool> is_up_;          // for each member
   std::map<std::string, existing_vm> existing_;  // by shown name
   std::map<std::string, std::string> names_;     // the same keys, by tenant and UUID
-  std::map<std::string, pb::Rule> rules_;        // those that exist or are being created, by key
+  /// The shown names of the VMs that exist or are being restored, by tenant and identity.
+  std::map<std::string, std::string> identities_;
+  std::map<std::string, pb::Rule> rules_;  // those that exist or are being created, by key
   std::set<std::string> unrestored_;  // the shown names of what the former cluster has left behind
   std::set<std::string> lans_;        // the networks on a bridge, here or in a backup
   std::map<std::vector<std::string>, bool> selections_;  // the answers of selects_existing()
