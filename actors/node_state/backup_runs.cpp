@@ -1,6 +1,8 @@
 #include "actors/node_state/backup_runs.hpp"
 
+#include <algorithm>
 #include <fstream>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -147,23 +149,38 @@ tl::expected<pb::StoreErrand, error> with_merged_secrets(const state::machine& m
       });
 }
 
+/// The backups of an identity have the name of the VM that exists with it, or else of the newest
+/// such VM in the trash.
+blixard::backups::current_names current_names_of(const state::machine& machine,
+                                                 std::uint64_t cluster) {
+  namespace backups = blixard::backups;
+  const auto& all = machine.policies().tables().vms_and_nodes;
+  auto vms = machine.policies().renamed_vms();
+  std::ranges::sort(vms, std::greater{}, [&all](const auto& vm) {
+    return std::pair{all.vms().find(vm_id{vm->id()}) != nullptr, vm->id()};
+  });
+  backups::current_names out;
+  for (const auto& vm : vms) {
+    const auto& tenant = vm->spec().tenant();
+    auto name = vm->spec().name();
+    if (const auto& identity = identity_of(*vm); !identity.empty())
+      name = out.emplace(backups::identity_key(cluster, tenant, identity), name).first->second;
+    out[backups::path_of_vm(cluster, *vm)] = name;
+    // The repository that it came from may be another cluster's, or be listed without an identity.
+    if (const auto& store = vm->origin().store();
+        !vm->first_name().empty() && store.starts_with(tenant + "/"))
+      out.emplace(backups::stem_of(store), name);
+  }
+  return out;
+}
+
 }  // namespace
 
 void sync_backup_targets(const state::machine& machine, const shared_info& info) {
   if (info.backup_service == nullptr) return;
   info.backup_service->set_targets(machine.policies().targets());
   if (is_registered(machine, info)) sync_copies(machine, info);
-  blixard::backups::current_names renamed;
-  const auto& all = machine.policies().tables().vms_and_nodes;
-  for (const auto& vm : machine.policies().renamed_vms()) {
-    renamed[blixard::backups::path_of_vm(info.cluster.value(), *vm)] = vm->spec().name();
-    // The backups from before its restore follow it too, unless the original has been undeleted.
-    const auto original = all.by<state::disk_index>().with_uuid(identity_of(*vm));
-    if (const auto& store = vm->origin().store();
-        store.starts_with(vm->spec().tenant() + "/") && (!original || original.value() == vm->id()))
-      renamed.emplace(blixard::backups::stem_of(store), vm->spec().name());
-  }
-  info.backup_service->set_renamed(std::move(renamed));
+  info.backup_service->set_renamed(current_names_of(machine, info.cluster.value()));
   blixard::backups::target_users users;
   std::get<state::policy_table>(machine.policies().tables().all).items().for_each([&](auto& i) {
     users[i.message->url()].emplace(tenant_or_default(i.message->tenant()));

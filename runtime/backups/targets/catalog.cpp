@@ -13,6 +13,7 @@
 #include "messages/domain/restores.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
 
@@ -58,33 +59,55 @@ bool is_abandoned(const pb::BackupStore& which, const std::vector<pb::BackupStor
   });
 }
 
+std::string key_of(std::uint64_t cluster, const std::string& tenant, const std::string& tag) {
+  return hex_digits(cluster) + " " + tenant + " " + tag;
+}
+
+struct catalog_content {
+  std::vector<pb::BackupStore> stores;
+  std::map<std::string, std::string> identities;  // the identity_key() of each stem_of()
+};
+
+std::vector<pb::BackupStore> stores_in(catalog_content all) { return std::move(all.stores); }
+
 /// `with_emptied` includes the repositories whose last backup was deleted.
-tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_target& target,
-                                                              bool with_emptied,
-                                                              const restic_options& options,
-                                                              current_names renamed) {
+tl::expected<catalog_content, failure> read_catalog(const backup_target& target, bool with_emptied,
+                                                    const restic_options& options,
+                                                    const current_names& renamed) {
   const auto catalog = catalog_of(target, options);
   auto entries = catalog.probe().and_then([&] { return catalog.snapshots(); });
   if (!entries) return tl::unexpected(as_target_failure(entries.error(), target));
   std::ranges::stable_sort(*entries, {}, [](const tagged& e) { return e.number("since"); });
+  catalog_content out;
   std::map<std::string, pb::BackupStore> by_path;
-  current_names announced;
+  std::vector<std::pair<std::string, std::string>> names;  // with their stems, oldest first
   for (const auto& entry : *entries) {
     const auto one = store_in(entry, target);
     if (!one) continue;
-    if (const auto name = entry.value("name"); is_dns_label(name) && !one->vm().empty())
-      announced[stem_of(one->path())] = name;
+    const auto stem = stem_of(one->path());
+    if (const auto identity = entry.value("identity"); !identity.empty())
+      out.identities[stem] = key_of(one->cluster(), one->tenant(), identity);
+    // Deleting old backups must not rename the other repositories of their VM.
+    const bool may_name = !entry.has("emptied") || !out.identities.contains(stem);
+    if (const auto name = entry.value("name"); may_name && is_dns_label(name) && !one->vm().empty())
+      names.emplace_back(stem, name);
     if (!entry.has("emptied"))
       by_path.emplace(one->path(), *one);
     else if (!with_emptied)
       by_path.erase(one->path());
   }
-  std::vector<pb::BackupStore> out;
-  out.reserve(by_path.size());
-  renamed.merge(announced);
+  const auto owner_of = [&out](const std::string& stem) {
+    const auto known = out.identities.find(stem);
+    return known != out.identities.end() ? known->second : stem;
+  };
+  current_names announced;
+  for (const auto& [stem, name] : names) announced[owner_of(stem)] = name;
   for (auto& [path, one] : by_path) {
-    if (const auto now = renamed.find(stem_of(path)); now != renamed.end()) one.set_vm(now->second);
-    out.push_back(std::move(one));
+    const auto stem = stem_of(path);
+    const auto key = renamed.contains(stem) ? stem : owner_of(stem);
+    const auto& source = renamed.contains(key) ? renamed : announced;
+    if (const auto now = source.find(key); now != source.end()) one.set_vm(now->second);
+    out.stores.push_back(std::move(one));
   }
   return out;
 }
@@ -107,25 +130,44 @@ failure as_target_failure(failure f, const backup_target& target) {
   return f;
 }
 
+std::string identity_key(std::uint64_t cluster, const std::string& tenant,
+                         std::string_view identity) {
+  return key_of(cluster, tenant, hex_encode(identity));
+}
+
 store::done announce(const backup_target& target, const pb::BackupStore& which, bool has_backups,
-                     const restic_options& options) {
-  return catalog_of(target, options)
-      .note({"store=" + which.path(), "cluster=" + hex_digits(which.cluster()),
-             "name=" + which.vm(), "since=" + std::to_string(unix_time_ms()),
-             has_backups ? "used" : "emptied"})
-      .map_error([&](failure f) { return as_target_failure(std::move(f), target); });
+                     const restic_options& options, std::string_view identity) {
+  std::vector<std::string> tags{"store=" + which.path(), "cluster=" + hex_digits(which.cluster()),
+                                "name=" + which.vm(), "since=" + std::to_string(unix_time_ms()),
+                                has_backups ? "used" : "emptied"};
+  if (!identity.empty()) tags.push_back("identity=" + hex_encode(identity));
+  return catalog_of(target, options).note(tags).map_error([&](failure f) {
+    return as_target_failure(std::move(f), target);
+  });
+}
+
+store::done announce_if_outdated(const backup_target& target, const pb::BackupStore& which,
+                                 const restic_options& options, std::string_view identity) {
+  return read_catalog(target, false, options, {}).and_then([&](catalog_content all) {
+    const auto listed = std::ranges::find(all.stores, which.path(), &pb::BackupStore::path);
+    const bool is_current =
+        listed != all.stores.end() && listed->vm() == which.vm() &&
+        (identity.empty() || all.identities[stem_of(which.path())] ==
+                                 identity_key(which.cluster(), listed->tenant(), identity));
+    return is_current ? store::done{} : announce(target, which, true, options, identity);
+  });
 }
 
 tl::expected<std::vector<pb::BackupStore>, failure> list_stores(const backup_target& target,
                                                                 const restic_options& options,
                                                                 const current_names& renamed) {
-  return stores_of(target, false, options, renamed);
+  return read_catalog(target, false, options, renamed).map(stores_in);
 }
 
 tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
     const backup_target& target, std::string_view tenant, std::string_view vm,
     const restic_options& options, const current_names& renamed, std::optional<error>* unread) {
-  const auto stores = stores_of(target, true, options, renamed);
+  const auto stores = read_catalog(target, true, options, renamed).map(stores_in);
   if (!stores) return tl::unexpected(stores.error());
   std::vector<pb::StoredBackup> out;
   std::optional<failure> damage;

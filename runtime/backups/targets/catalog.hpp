@@ -3,6 +3,8 @@
 // loses its last one.
 //
 // A repository keeps its path when its VM is renamed. The next run adds an entry with the new name.
+// A restored VM writes to a new repository. Entries therefore have the VM's identity, and all of a
+// cluster's repositories with one identity are listed under the name in their newest entry.
 //
 // Clusters that share a target share its catalog. The catalog is append-only, so writers never wait
 // for each other. Only the first contact creates it (first_contact.hpp), and a repository is
@@ -26,8 +28,11 @@ namespace blixard::backups {
 
 using describe::was_taken;
 
-/// The current names of this cluster's renamed VMs, by path_of_vm(). They override the catalog.
+/// The current names of this cluster's VMs, by path_of_vm() and by identity_key(). They override
+/// the catalog, and a path overrides an identity.
 using current_names = std::map<std::string, std::string>;
+[[nodiscard]] std::string identity_key(std::uint64_t cluster, const std::string& tenant,
+                                       std::string_view identity);
 
 /// Returns a repository's path without the number N of VM.ID-N.
 [[nodiscard]] inline std::string stem_of(const std::string& path) {
@@ -50,9 +55,15 @@ inline constexpr const char* catalog_path = "clusters/catalog";
 [[nodiscard]] failure as_target_failure(failure f, const backup_target& target);
 
 /// Records in the catalog whether the repository `which` has backups. Stores its path, cluster and
-/// VM name, with the current time as since_ms.
+/// VM name, with the current time as since_ms. An empty `identity` keeps the recorded one.
 [[nodiscard]] store::done announce(const backup_target& target, const pb::BackupStore& which,
-                                   bool has_backups, const restic_options& options);
+                                   bool has_backups, const restic_options& options,
+                                   std::string_view identity = {});
+/// Announces that `which` has backups, unless the catalog lists it with this name and identity.
+[[nodiscard]] store::done announce_if_outdated(const backup_target& target,
+                                               const pb::BackupStore& which,
+                                               const restic_options& options,
+                                               std::string_view identity);
 
 /// Returns the repositories that have backups, sorted by path.
 [[nodiscard]] tl::expected<std::vector<pb::BackupStore>, failure> list_stores(

@@ -8,6 +8,7 @@
 
 #include "messages/domain/check_share.hpp"
 #include "messages/domain/disk_as_vm.hpp"
+#include "messages/domain/identity.hpp"
 #include "messages/domain/provenance.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/domain/retention.hpp"
@@ -175,28 +176,29 @@ class backup_run {
     for (const auto& one : existing_backups_)
       if (one.good()) parent_ = one;
     if (existing_backups_.empty()) return announce_store();
-    if (run_.subset() == 1 || run_.prunes() || !work_.vm.first_name().empty())
+    if (run_.subset() == 1 || run_.prunes() || !work_.vm.first_name().empty() ||
+        work_.vm.has_origin())
       if (const auto listed = announce_store_if_missing(); !listed)
         result_.set_warning("restores may not find this backup: " + listed.error().message);
     return {};
   }
 
   /// A target that was initialised again may still have repositories that its catalog lacks, and
-  /// the catalog may have an earlier name of the VM.
+  /// the catalog may have an earlier name or identity of the VM.
   [[nodiscard]] store::done announce_store_if_missing() const {
-    return list_stores(target_, options_).and_then([this](const std::vector<pb::BackupStore>& all) {
-      const auto listed =
-          std::ranges::find(all, store_at(store_number_).path(), &pb::BackupStore::path);
-      return listed != all.end() && listed->vm() == run_.vm() ? store::done{} : announce_store();
-    });
+    return announce_if_outdated(target_, catalog_entry(), options_, identity_of(work_.vm));
   }
 
   [[nodiscard]] store::done announce_store() const {
+    return announce(target_, catalog_entry(), true, options_, identity_of(work_.vm));
+  }
+
+  [[nodiscard]] pb::BackupStore catalog_entry() const {
     pb::BackupStore which;
     which.set_path(store_at(store_number_).path());
     which.set_cluster(environment_.cluster);
     which.set_vm(run_.vm());
-    return announce(target_, which, true, options_);
+    return which;
   }
 
   [[nodiscard]] store::done create_store() const {

@@ -85,11 +85,12 @@ vm_ptr policy_view::owner_of_backups(std::string_view tenant, std::string_view n
 
 std::vector<vm_ptr> policy_view::renamed_vms() const {
   std::vector<vm_ptr> out;
+  const auto counts = [](const pb::Vm& vm) { return !vm.first_name().empty() || vm.has_origin(); };
   t_.vms_and_nodes.vms().for_each([&](const vm_item& i) {
-    if (!i.vm->first_name().empty()) out.push_back(i.vm);
+    if (counts(*i.vm)) out.push_back(i.vm);
   });
   std::get<trash_table>(t_.all).items().for_each([&](const auto& i) {
-    if (!i.message->vm().first_name().empty()) out.emplace_back(i.message, &i.message->vm());
+    if (counts(i.message->vm())) out.emplace_back(i.message, &i.message->vm());
   });
   return out;
 }

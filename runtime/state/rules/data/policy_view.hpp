@@ -43,7 +43,8 @@ class policy_view {
   /// there is none, or if no policy covers the disk.
   [[nodiscard]] std::shared_ptr<const pb::Vm> owner_of_backups(std::string_view tenant,
                                                                std::string_view name) const;
-  /// Returns the VMs that have been renamed, including those in the trash. Takes O(VMs).
+  /// Returns the VMs whose backups may be listed under another name, because they were renamed,
+  /// restored or undeleted. Includes those in the trash. Takes O(VMs).
   [[nodiscard]] std::vector<std::shared_ptr<const pb::Vm>> renamed_vms() const;
 
   /// Returns the VM's last restore test on the target; an empty one if there was none.

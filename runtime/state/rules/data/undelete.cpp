@@ -9,6 +9,8 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/identity.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/vm_replicas.hpp"
@@ -23,6 +25,8 @@
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/snapshot_identity.hpp"
 #include "runtime/state/rules/data/survey.hpp"
 #include "runtime/state/rules/data/trash.hpp"
 #include "runtime/state/rules/vm/devices.hpp"
@@ -99,6 +103,7 @@ class undeletion : command_context {
   [[nodiscard]] bool reattach_disks();
   [[nodiscard]] bool check_capacity_on(node_id node, const resources& needs);
   [[nodiscard]] bool reserve_node(const pb::VmSpec& without_attached);
+  void claim_identity();
   void store();
 
   const pb::VmUndelete& request_;
@@ -329,7 +334,33 @@ bool undeletion::reserve_node(const pb::VmSpec& without_attached) {
   });
 }
 
+/// If a VM was restored from this one's backups meanwhile, that one keeps the identity. This one
+/// gets a new identity and takes its own backups back, so the other stops counting them.
+void undeletion::claim_identity() {
+  const auto identity = identity_of(deleted_.vm());
+  if (level() < origin_level || identity.empty()) return;
+  vm_.mutable_origin()->set_identity(identity);  // see policy_view::renamed_vms()
+  const auto* found = snapshot_owners{vms_and_nodes}.with_identity(spec().tenant(), identity);
+  if (found == nullptr) return;
+  vm_.clear_origin();
+  vm_.mutable_origin()->set_identity(derive_disk_id(applied, time_ms, identity));
+  pb::Vm restored = *found;
+  restored.mutable_origin()->clear_url();
+  auto& covers = std::get<coverage_table>(tables.all);
+  std::get<policy_table>(tables.all).items().for_each([&](const policy_table::item& i) {
+    const auto* known = covers.find(cover_key(key_of_policy(*i.message), restored.id()));
+    if (known == nullptr || known->good_id() != 0) return;
+    pb::Cover row = *known;
+    row.clear_good_ms();
+    row.clear_is_local();
+    covers.put(std::move(row));
+  });
+  restored.mutable_origin()->set_identity(identity);
+  vms_and_nodes.put_vm(std::move(restored));
+}
+
 void undeletion::store() {
+  claim_identity();
   if (is_from_trash()) remove_from_trash(*this, deleted_.key());
   if (is_from_trash() && is_surveyed(vm_)) {
     // The trash records no files, and the surveys of the reattached disks may have ended.
