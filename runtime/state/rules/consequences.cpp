@@ -193,7 +193,7 @@ class state_comparison {
       if (same == is->disks().end() || is_firmware(disk)) continue;
       if ((same->id() != disk.id() && now().detached_disk_of(disk.id()) == nullptr) ||
           same->rollback().index() > disk.rollback().index())
-        destroys(label(was, disk) + " loses its present content.");
+        destroys(label(was, disk) + " is overwritten.");
     }
     if (is->spec().new_tpm() && !was.spec().new_tpm())
       destroys("The TPM of " + label(was) + " loses its keys at the next start.");

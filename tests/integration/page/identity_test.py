@@ -37,6 +37,7 @@ class Identity(TaskCase):
             self.delete_later(f"{tenant}/new")
             self.open(f"vm/{tenant}/new")
             self.act("good-one", "Roll back")
+            b.sees("unless you discard it .* is overwritten", "dialog .consequences")
             self.submit("Roll back")
             events = self.blixard(f"vm show {tenant}/new")["events"]
             self.assertTrue(any("old@good-one" in event["text"] for event in events), events)
@@ -92,6 +93,8 @@ class Identity(TaskCase):
             b.sees("Choose one of the backups", ".dry-run")
             self.assertEqual(b.count("dialog .primary:disabled"), 1)
             b.choose("Backup", b.run("return document.querySelector('dialog option:last-child').value"))
+            b.sees("^Of an earlier VM: ", "dialog option:last-child")
+            b.sees("This backup is of an earlier VM", ".dry-run .state")
             b.sees("from an earlier VM with the same name", ".dry-run")
             self.look("restore-of-earlier-vm")
             self.blixard(f"vm delete {vm} --now --force --wait")
@@ -112,6 +115,58 @@ class Identity(TaskCase):
             self.act("early", "Roll back")
             self.submit("Roll back")
             self.blixard(f"vm delete {tenant}/sql --now --force --wait")
+
+    def stores(self, vm):
+        """Returns the number of repositories in which the VM has backups of its own."""
+        return len({one["store"]["path"] for one in self.blixard(f"backup list {vm}")["backups"]
+                    if not one["earlier_vm"]})
+
+    def back_up_and_restore(self, vm, flags="--now --force"):
+        self.blixard(f"backup run {vm}")
+        self.blixard(f"vm delete {vm} {flags} --wait")
+        self.blixard(f"backup restore --vm {vm} --stopped")
+
+    def test_all_backups_follow_a_rename_after_restores_and_stay_when_the_vm_is_deleted(self):
+        self.stopped("first")
+        self.back_up_and_restore("first", "")
+        self.back_up_and_restore("first")
+        self.blixard("vm rename first last")
+        self.delete_later("last")
+        self.assertEqual(self.stores("last"), 2)
+        self.blixard("backup run last")
+        self.blixard("vm delete last --now --force --wait")
+        self.assertEqual([self.stores("first"), self.stores("last")], [0, 3])
+
+    def test_an_undeleted_vm_takes_its_backups_back_from_the_restored_one(self):
+        self.stopped("twin")
+        self.back_up_and_restore("twin", "")
+        self.assertTrue(self.blixard("vm show twin")["policies"][0]["good_ms"])
+        self.blixard("vm undelete twin --as twin-old")
+        self.delete_later("twin-old")
+        self.assertFalse(self.blixard("vm show twin")["policies"][0].get("good_ms"))
+        for vm in ("twin", "twin-old"):
+            self.blixard(f"backup run {vm}")
+            self.blixard(f"vm delete {vm} --now --force --wait")
+        self.assertEqual([self.stores("twin"), self.stores("twin-old")], [1, 1])
+
+    def test_a_snapshot_whose_name_is_of_another_vm_names_its_owner(self):
+        self.stopped("blue")
+        self.blixard("snapshot create blue@v1")
+        self.addCleanup(self.demo.nodes.ctl, "snapshot", "delete", "blue@v1")
+        self.blixard("vm rename blue prev")
+        self.delete_later("prev")
+        self.stopped("blue")
+        refusal = self.demo.nodes.ctl("snapshot", "create", "blue@v1")[1]["error"]
+        self.assertEqual(refusal["hint"], "it belongs to the VM that is now called prev; choose another name")
+        self.open("vm/default/prev")
+        self.act("v1", "Delete")
+        self.b.sees("^Delete: blue@v1, a snapshot of the VM prev", "dialog h2")
+
+    def test_a_tenants_user_is_told_that_policies_for_all_tenants_are_not_listed(self):
+        self.open("")
+        self.sign_in("otto")
+        self.open("backups?tab=policies")
+        self.b.sees("Policies for all tenants are not listed", "main")
 
     def test_a_detached_disk_grows_by_an_amount_and_has_backups(self):
         b = self.b

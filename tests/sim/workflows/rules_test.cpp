@@ -111,7 +111,7 @@ TEST_F(workflow_rules_test, a_dry_run_tries_all_steps_and_changes_nothing) {
       from_text<pb::Command>("who { name: 'ann' } workflow_start { " + rollback_request + " }"));
   EXPECT_THAT(tried.consequences().stops(), ElementsAre("VM db is shut down and started again."));
   EXPECT_THAT(tried.consequences().destroys(),
-              ElementsAre("The system disk of VM db loses its present content."));
+              ElementsAre("The system disk of VM db is overwritten."));
   EXPECT_EQ(f.sm.digest(), before);
 }
 

@@ -129,8 +129,10 @@ export function diskActions(vm, disk) {
 /** Returns the actions for an image or a snapshot. */
 export function imageActions(image) {
   const { name, snapshot_of: vm, tenant } = image;
+  // A snapshot keeps its name when its VM is renamed, so the name may be that of another VM.
+  const of = vm ? `${name}, a snapshot of ${image.vm_deleted ? 'a deleted VM' : `the VM ${vm}`}` : name;
   const item = (title, command, target) => action(title, command, ['operator', tenant || '*'],
-    { of: name, targets: [target], without: ['tenant'] });
+    { of, targets: [target], without: ['tenant'] });
   return [
     { title: 'Create a VM', note: 'vm create', run: () => openCreate({ ...sourceOf(image), ...tenantParam(image) }) },
     vm && !image.vm_deleted &&

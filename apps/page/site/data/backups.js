@@ -1,5 +1,5 @@
 // Which VMs the backup policies select, their backups and snapshots, and a policy's settings in words.
-import { plural, shortList } from '../lib/format.js';
+import { capitalize, plural, shortList } from '../lib/format.js';
 import { link } from '../lib/route.js';
 import { read } from './api.js';
 import { fullName, vmParams } from './cluster.js';
@@ -81,8 +81,8 @@ export const doubtAbout = ({ good, suspect, damaged, local, earlier_vm }) => [
   damaged ? 'damaged' : !good ? 'not verified' : suspect ? 'suspect' : local && 'local',
 ].filter(Boolean).join(', ');
 
-/** Returns a backup's time and what is doubtful about it, for a list to choose from. */
-export const choiceText = (backup, time) => [time, doubtAbout(backup)].filter(Boolean).join(', ');
+/** Returns a backup's title in a list to choose from. A phone cuts off its end, so any doubt comes before the time. */
+export const choiceText = (backup, time) => [capitalize(doubtAbout(backup)), time].filter(Boolean).join(': ');
 
 /** Returns what the name of a backup stands for now: `vm`, a detached `disk`, or neither. Null while it is unknown. */
 export function subjectOf(named) {

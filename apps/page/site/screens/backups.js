@@ -171,7 +171,9 @@ const policyTable = () => listCard({
       zone: Intl.DateTimeFormat().resolvedOptions().timeZone,
     },
   })],
-  empty: 'There are no policies. A policy backs up, snapshots, starts or stops VMs on a schedule.',
+  empty: hasRole('viewer', '*')
+    ? 'There are no policies. A policy backs up, snapshots, starts or stops VMs on a schedule.'
+    : "Your tenant has no policies of its own. Policies for all tenants are not listed here, but on each VM's page.",
 }, cachedQuery('policy list'), list => list.policies);
 
 function stores() {

@@ -64,7 +64,7 @@ async function dryRun(values) {
   return { warnings: result.remarks?.warnings ?? [], starts: result.desired === 'running' };
 }
 
-function restorePage(form, wanted, vm, isDoubtful) {
+function restorePage(form, wanted, vm, doubt) {
   const { what, taken } = form.state;
   const { warnings, starts } = !form.checked.isPending && form.checked.value || {};
   const { inputs, values, summary } = WAYS[what](form, { vm, starts });
@@ -80,8 +80,10 @@ function restorePage(form, wanted, vm, isDoubtful) {
     isBlocked: !warnings,
     steps: [step],
     check: { ...step, send: dryRun },
-    summary: warnings && [isDoubtful ? badge('warn', 'warning', summary) : badge('good', 'check', summary),
-      warnings.map(text => h('small', sentenceView(text)))],
+    summary: warnings && [
+      doubt ? badge('warn', 'warning', `This backup is ${doubt}. ${summary}`) : badge('good', 'check', summary),
+      warnings.map(text => h('small', sentenceView(text))),
+    ],
     done: (result, line) => {
       const restored = what === 'replace' ? wanted : result;
       notifyDone(`${fullName(restored)}: restored`, line);
@@ -115,8 +117,8 @@ function page(form, wanted, taken) {
   const times = new Map([['', needsChoice ? 'Choose a backup' : 'The newest'],
     ...backups.map(one => [clock(one.taken_ms), choiceText(one, timeText(one.taken_ms))])]);
   const browse = () => navigate(filesLink(wanted, { taken: state.taken }));
-  const isDoubtful = backups.some(one => clock(one.taken_ms) === state.taken && doubtAbout(one));
-  const chosen = state.what !== 'files' ? restorePage(form, wanted, vm, isDoubtful)
+  const doubt = backups.filter(one => clock(one.taken_ms) === state.taken).map(doubtAbout).find(Boolean);
+  const chosen = state.what !== 'files' ? restorePage(form, wanted, vm, doubt)
     : { body: null, button: 'Browse files', steps: [], done: browse };
   return {
     ...chosen,

@@ -134,13 +134,10 @@ class snapshot_create final : public procedure {
       return next ? std::move(*next) : on_job_end();
     }
     auto got = result_of(r);
-    const auto& name = snapshot_->name();
     if (got.ok())
-      return finish_with(result_of(make_error(
-          errc::already_exists, "image '" + name + "' already exists",
-          !is_dns_label(name) ? "choose another name, or delete the existing snapshot first"
-                              : "`snapshot create " + snapshot_->vm() + "@" + name +
-                                    "` uses that name for this VM only")));
+      return finish_with(result_of(make_error(errc::already_exists,
+                                              "image '" + snapshot_->name() + "' already exists",
+                                              hint_for_taken_name(got.answer->images()))));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::JobStart what;
     what.set_lasts(true);
@@ -153,6 +150,20 @@ class snapshot_create final : public procedure {
   [[nodiscard]] std::string background_hint() const override { return job_.background_hint(); }
 
  private:
+  [[nodiscard]] std::string hint_for_taken_name(const pb::ImageItems& existing) const {
+    const auto& name = snapshot_->name();
+    if (is_dns_label(name))
+      return "`snapshot create " + snapshot_->vm() + "@" + name +
+             "` uses that name for this VM only";
+    for (const auto& image : existing.items()) {
+      const auto& source = image.source();
+      if (source.vm_deleted()) return "it belongs to a deleted VM; choose another name";
+      if (source.vm_id() != 0 && source.vm() != snapshot_->vm())
+        return "it belongs to the VM that is now called " + source.vm() + "; choose another name";
+    }
+    return "choose another name, or delete the existing snapshot first";
+  }
+
   [[nodiscard]] task::step on_job_end() const {
     const auto was_copied = [](const pb::ImageFile& file) {
       return file.own_bytes() != 0 && kind_of_file(file.hash()) == file_kind::hashed;
@@ -332,7 +343,7 @@ const resource& snapshot_resource() {
             "roll back a VM's disks to a snapshot", "snapshot restore web@before-update --restart",
             contract::log_entry(
                 destroys("The VM's disks return to the snapshot. Their present content is first "
-                         "kept as a snapshot, unless --discard is given or the trash is off."),
+                         "kept as a snapshot, unless you discard it or the trash is off."),
                 "Vm|StartedTask")
                 .waits()
                 .needs(workflows_level, "--discard"),

@@ -104,7 +104,7 @@ TEST(consequences, a_dry_run_names_the_data_that_is_lost) {
   EXPECT_THAT(c.found("disk detach db"), IsEmpty());
   c.must("disk detach data");
   EXPECT_THAT(c.found("snapshot restore db base --discard"),
-              ElementsAre("The system disk of VM db loses its present content."));
+              ElementsAre("The system disk of VM db is overwritten."));
   c.must("vm delete db");
   EXPECT_THAT(c.found("vm undelete db --force"), IsEmpty());
   EXPECT_THAT(c.found("trash delete db"),
