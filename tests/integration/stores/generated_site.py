@@ -162,8 +162,7 @@ class GeneratedSite(BackedUp):
         for vm in sorted(early, key=lambda vm: ("pinned" not in vm.traits, -vm.replicas)):
             self.create(vm)
         # A policy saves the state first, so it takes a second one to make the state newer than a backup.
-        self.ok("policy", "create", "nightly", "--all", "--tenant", "*", "--local-target", "on",
-                "--cluster-state", "off", *self.policy()[5:])
+        self.ok("policy", "create", "nightly", "--all", "--tenant", "*", "--cluster-state", "off", *self.policy()[5:])
         self.ok("policy", "create", "state", "--label", "with=state", *self.policy()[5:])
         self.run_policy("nightly")
         for vm in self.random.sample(early, count // 2):
