@@ -348,6 +348,20 @@ void copy_disk_settings(const command_context& w, const pb::Disk& from, pb::Disk
   if (from.has_io() && check_limits(from.io())) *to.mutable_io() = from.io();
 }
 
+namespace {
+
+void finish_restored_vm(const command_context& w, const pb::VmCreate& create,
+                        const restored_vm_resolver& resolver, bool is_copy, pb::Vm& vm,
+                        pb::Answer& answer) {
+  const auto new_uuid = vm.uuid();
+  restore_former_identity(resolver, create.restored(), vm);
+  record_origin(w, create.restored(), new_uuid, vm);
+  if (!is_copy) restore_stacks(w, create.restored(), vm);
+  if (hold_restored_vm(w, create.restored(), vm, answer)) vm.set_desired(pb::DESIRED_STOPPED);
+}
+
+}  // namespace
+
 bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Image* pending_image,
              pb::Vm& vm, pb::Answer& answer) {
   const bool is_test = w.level() >= restores_level && create.restored().has_test();
@@ -415,11 +429,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (!is_restored)
     return pending_image != nullptr ||
            plan_warm_start(w, vm, image, start_mode{create.cold()}, answer);
-  const auto new_uuid = vm.uuid();
-  restore_former_identity(resolver, create.restored(), vm);
-  record_origin(w, create.restored(), new_uuid, vm);
-  if (!is_copy) restore_stacks(w, create.restored(), vm);
-  if (hold_restored_vm(w, create.restored(), vm, answer)) vm.set_desired(pb::DESIRED_STOPPED);
+  finish_restored_vm(w, create, resolver, is_copy, vm, answer);
   return true;
 }
 

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_replicas.hpp"
 #include "messages/domain/vm_windows.hpp"
 #include "tests/unit/state/live_cluster.hpp"
 
