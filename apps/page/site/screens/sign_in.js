@@ -12,7 +12,8 @@ let errorMessage = '';
 async function onsubmit(event) {
   event.preventDefault();
   errorMessage = '';
-  await signIn(event.target.elements.token.value).catch(failure => { errorMessage = failure.message; });
+  await signIn(event.target.elements.token.value)
+    .catch(({ message, hint }) => { errorMessage = [message, hint].filter(Boolean).join('; '); });
   redraw();
 }
 
@@ -29,7 +30,7 @@ export const signInScreen = () => h('main.sign-in', { key: 'sign-in' }, h('form.
       id: 'token', type: 'password', required: true, placeholder: 'blx1…', autocomplete: 'current-password',
       mount: input => input.focus(),
     })),
-  errorMessage && h('p.notice.bad', { role: 'alert' }, capitalize(errorMessage)),
+  errorMessage && h('p.notice.bad', { role: 'alert' }, capitalize(errorMessage).replaceAll('`', '')),
   h('button', { class: !sso.isOffered && 'primary' }, sso.isOffered ? 'Sign in with a token' : 'Sign in'),
   h('small', 'No token? An admin can give you a role and a token on any node:'),
   commandBox("sudo blixard access grant NAME admin --tenant '*'"),
