@@ -8,6 +8,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import caching_guest  # noqa: E402
 import counting_disk  # noqa: E402
 import recording_disk  # noqa: E402
+from browser import ENTER  # noqa: E402
 from disk import fill, mount  # noqa: E402
 from furnished_cluster import FurnishedCluster  # noqa: E402
 from harness import Cluster, eventually, free_port, main, without_init  # noqa: E402
@@ -154,7 +155,7 @@ class Operations(PageCase):
         eventually("the trash is empty", lambda: not self.blixard("trash list")["vms"])
 
     def test_a_deletion_shuts_the_guest_down_and_needs_now_on_a_full_pool(self):
-        b, small = self.b, mount(self, "256m")
+        b, small = self.b, mount(self, "255m")
         for line in (f"pool add tight {small}", f"image add caching {caching_guest.image_file(self.directory)}",
                      "vm create cache --image caching --memory 32M --pool tight --replicas 1 --stopped",
                      "disk create kept --size 4M --replicas 1", "disk attach kept cache", "vm start cache"):
@@ -169,7 +170,7 @@ class Operations(PageCase):
         b.click("More")
         b.click("Delete")
         b.click("Delete", "dialog .primary")
-        b.sees("too full for the trash to keep it.*--now", "dialog")
+        b.sees("too full for the trash to keep it.*with “Now”", "dialog")
         b.click("Now")
         self.submit("Delete")
         self.blixard("wait vm cache --for deleted")
@@ -194,10 +195,10 @@ class Operations(PageCase):
         self.open("notifications")
         b.click("Add to Targets")
         b.click("Send by mail")
-        for label, text in (("Name", "mail"), ("SMTP", url), ("To", "a@example.org"), ("User", "ops"),
-                            ("Secret file", "pass word")):
+        for label, text in (("Name", "mail"), ("Mail server", url), ("To", "a@example.org"), ("User", "ops"),
+                            ("Password", "pass word")):
             b.fill(label, text)
-        b.click("More")
+        b.click("Your own CA")
         b.fill("CA file", ca.read_text())
         self.inspect("mail-target")
         self.submit("Add")
@@ -287,6 +288,7 @@ class OnAWitness(PageCase):
         nodes.wait_ready()
         self.url = witness.ready["http"]
         self.b.go(self.url)
+        self.b.fill("Token", self.demo.tokens["alice"] + ENTER)
         self.b.sees("is a witness and cannot verify tokens.*another node")
         self.inspect("witness")
 
