@@ -50,13 +50,15 @@ class Results(ShopCase):
         b = self.b
         for tenant in self.both_users():
             self.keep_toasts()
-            for name, kept in (("gone", "0"), ("web", "1d")):
+            for name, kept in (("gone", "0"), ("bare", "1d"), ("web", "1d")):
                 self.blixard(f"cluster set --keep-deleted {kept}")
                 self.stopped(f"{tenant}/{name}")
                 self.open(f"vm/{tenant}/{name}")
                 b.click("More")
                 self.assertNotIn("Migrate", b.text(".menu"), "it has never been on a node")
                 b.click("Delete")
+                if name == "bare":
+                    b.click("Keep disk")
                 self.submit("Delete")
                 b.sees(f"{name}: deletion requested", ".toast")
                 self.assertEqual("Undo" in b.text(".toast"), name == "web")
