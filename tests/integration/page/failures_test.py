@@ -45,7 +45,7 @@ class Failures(TaskCase):
             self.open(f"vm/{tenant}/db")
             self.assert_counts_on(f"{tenant}/db", seen[tenant])
             b.sees("host-2 → host-.*downtime", "[aria-label=Migration]")
-            self.assertNotIn("host-2", b.text("[aria-label=Disks]"))
+            b.sees("^(?!.*host-2).*host-", "[aria-label=Disks]")  # the surplus replica goes after the drain
 
     def test_a_migration_to_a_node_that_hangs_reports_its_failure(self):
         b, target = self.b, self.demo.nodes[2]
