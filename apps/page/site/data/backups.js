@@ -59,7 +59,7 @@ export const countVmsWithDisks = () => searchVms('has:disk', { fields: 'id', lim
 /** Reading a backup target runs restic, which takes seconds. */
 export const TARGET_QUERY = { isCostly: true, everyMs: 60000 };
 
-/** Which backups are an earlier VM's depends on the VM that has the name, so the list is read anew for another one. */
+/** The node marks backups that do not belong to the VM with this name, so the list is reread when that VM changes. */
 export function backupsOf(named) {
   const subject = subjectOf(named);
   if (!subject) return { value: null, failure: null };
