@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 namespace blixard {
 
@@ -47,6 +48,16 @@ enum class outcome : std::uint8_t { ok, fail, info };
 [[nodiscard]] errc errc_from_string(std::string_view name) noexcept;
 [[nodiscard]] outcome outcome_of(errc code) noexcept;
 
+/// Distinguishes errors that share a code. messages/error_details.hpp has the values.
+enum class error_cause : std::uint8_t;
+
+/// What a program may base a decision on, in place of an error's text. Each part is optional.
+struct error_details {
+  error_cause cause{};
+  std::string flag{};                // the flag whose value is at fault, such as "--memory"
+  std::vector<std::string> names{};  // of the objects that are missing or in the way
+};
+
 /// An error for the user: `message` describes what went wrong, and the optional `hint` what to do
 /// about it.
 struct error {
@@ -55,6 +66,7 @@ struct error {
   std::string hint;
   std::uint32_t retry_after_ms = 0;  // only with errc::overloaded
   int system_code = 0;               // the errno of a failed system call; never sent to a client
+  error_details details{};
 };
 
 [[nodiscard]] inline error make_error(errc code, std::string message, std::string hint = {}) {
