@@ -13,6 +13,8 @@
 #include <cstdint>
 #include <string_view>
 
+#include "messages/problem_kinds.hpp"
+
 namespace blixard::metrics {
 
 enum class kind : std::uint8_t {
@@ -66,10 +68,14 @@ enum class member_kind : std::uint8_t { voter, learner, witness };
 /// The maximum number of peers with their own series. Further peers share one that is not exposed.
 inline constexpr std::size_t peers_max = 64;
 
+#define BLIXARD_PROBLEM_NAME(id, name, ...) std::string_view{name},
+inline constexpr std::array problem_names{BLIXARD_PROBLEM_KINDS(BLIXARD_PROBLEM_NAME)};
+#undef BLIXARD_PROBLEM_NAME
+
 /// A label's name, such as "class", and its values in the order of the enum that indexes them.
 struct label_info {
   std::string_view name;
-  std::array<std::string_view, 64> values;
+  std::array<std::string_view, problem_names.size()> values;  // no label has more
   std::size_t count;
 };
 
@@ -102,68 +108,7 @@ inline constexpr std::array<label_info, label_count> labels{{
      8},
     {"use", {"half_frames", "requests", "held"}, 3},
     {"state", {"never", "good", "failing", "late", "local"}, 5},
-    {"kind",
-     {"cluster.no_majority",
-      "cluster.maintenance_failed",
-      "node.down",
-      "node.disk_full",
-      "node.certificate_expiring",
-      "pool.filling",
-      "pool.unavailable",
-      "vm.failed",
-      "vm.pending",
-      "vm.unhealthy",
-      "disk.redundancy_lost",
-      "disk.damaged",
-      "backup.failed",
-      "backup.late",
-      "backup.test_failed",
-      "cluster.no_reserve",
-      "cluster.power_off_planned",
-      "node.memory_held",
-      "node.recovering",
-      "node.network_conflict",
-      "node.network_limited",
-      "node.bridge_missing",
-      "node.bridge_stp",
-      "node.no_kvm",
-      "node.unconfined",
-      "vm.degraded",
-      "vm.interrupted",
-      "image.damaged",
-      "snapshot.suspect",
-      "policy.broken",
-      "service.down",
-      "network.full",
-      "rule.no_effect",
-      "notify.failing",
-      "quota.reached",
-      "token.expiring",
-      "access.open",
-      "node.drive_slow",
-      "disk.lost",
-      "disk.copy_kept",
-      "node.link_bad",
-      "cluster.path_bad",
-      "cluster.two_voters",
-      "cluster.ca_expiring",
-      "image.lost",
-      "restore.unfinished",
-      "backup.missing",
-      "policy.paused",
-      "standby.late",
-      "standby.does_not_fit",
-      "standby.split_brain",
-      "policy.skipped",
-      "disk.unverified",
-      "trash.purged_early",
-      "backup.local",
-      "task.failed",
-      "node.worker_stuck",
-      "node.clock_wrong",
-      "cluster.deletions_held",
-      "node.drained"},
-     60},
+    {"kind", problem_names, problem_names.size()},
     {"peer", {}, 0},
 }};
 

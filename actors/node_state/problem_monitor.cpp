@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <span>
 #include <utility>
 
 #include "actors/node_state/status.hpp"
@@ -17,11 +16,6 @@ namespace blixard::actors {
 namespace {
 
 constexpr std::uint64_t search_interval_ns = 950'000'000;  // every fourth tick
-
-constexpr auto problem_label = metrics::info(metrics::label::problem);
-static_assert(std::ranges::equal(alert_kinds::all,
-                                 std::span{problem_label.values}.first(problem_label.count), {},
-                                 &alert_kind::name));
 
 std::uint64_t used_cpu_ns() { return time_of(CLOCK_THREAD_CPUTIME_ID); }
 

@@ -413,7 +413,7 @@ class Guests(ProblemCase):
 
 
 class Kinds(unittest.TestCase):
-    kinds = set(re.findall(r'alert_kind \w+\{"([^"]+)"', (ROOT / "messages/domain/alerts.hpp").read_text()))
+    kinds = set(re.findall(r'X\(\w+, "([^"]+)"', (ROOT / "messages/problem_kinds.hpp").read_text()))
 
     def test_every_kind_is_tested_and_documented(self):
         self.assertEqual(self.kinds, set().union(*CAUSES.values(), *ELSEWHERE.values()))

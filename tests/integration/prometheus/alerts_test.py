@@ -15,9 +15,9 @@ from suite import full, main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 ALERTS = ROOT / "metrics/alerts"
-# The severity of each kind of problem. The compiler checks that these are the values of the label of blixard_problems.
+# The severity of each kind of problem.
 KINDS = {kind: severity.lower() for kind, severity in re.findall(
-    r'alert_kind \w+\{\s*"([^"]+)",\s*pb::SEVERITY_(\w+)', (ROOT / "messages/domain/alerts.hpp").read_text())}
+    r'X\(\w+, "([^"]+)", (\w+)', (ROOT / "messages/problem_kinds.hpp").read_text())}
 SEVERITIES = ["info", "warning", "critical"]
 DESCRIPTION = re.compile(r" +description: >-\n(?: {12}\S.*\n)+")
 
