@@ -69,8 +69,9 @@ struct error {
   error_details details{};
 };
 
-[[nodiscard]] inline error make_error(errc code, std::string message, std::string hint = {}) {
-  return error{code, std::move(message), std::move(hint), 0};
+[[nodiscard]] inline error make_error(errc code, std::string message, std::string hint = {},
+                                      error_details details = {}) {
+  return error{code, std::move(message), std::move(hint), 0, 0, std::move(details)};
 }
 
 }  // namespace blixard

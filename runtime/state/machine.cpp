@@ -13,6 +13,7 @@
 #include "messages/domain/identities.hpp"
 #include "messages/domain/image_holders.hpp"
 #include "messages/domain/principal.hpp"
+#include "messages/error_details.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/os/heap.hpp"
@@ -138,11 +139,13 @@ void with_replica_invariants([[maybe_unused]] const fleet& all,
 
 }  // namespace
 
-void refuse(pb::Answer& answer, errc code, std::string message, std::string hint) {
+void refuse(pb::Answer& answer, errc code, std::string message, std::string hint,
+            const error_details& details) {
   answer.clear_result();
   answer.set_error(static_cast<std::uint32_t>(code));
   answer.set_message(std::move(message));
   answer.set_hint(std::move(hint));
+  set_details(answer, details);
 }
 
 // ---------------------------------------------------------------- apply

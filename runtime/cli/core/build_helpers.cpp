@@ -118,7 +118,15 @@ tl::expected<std::uint64_t, error> node_number(std::string_view text) {
   return *n;
 }
 
+tl::unexpected<error> refuse_flag(std::string_view flag, std::string_view rest,
+                                  std::string_view hint, errc code) {
+  auto out = refuse(std::string{flag} + std::string{rest}, hint, code);
+  out.value().details.flag = flag;
+  return out;
+}
+
 tl::unexpected<error> at_flag(std::string_view flag, error e) {
+  e.details.flag = flag;
   e.message = std::string(flag) + ": " + e.message;
   return tl::unexpected(std::move(e));
 }

@@ -17,6 +17,10 @@ using checked = tl::expected<void, error>;
 
 [[nodiscard]] tl::unexpected<error> refuse(std::string message, std::string_view hint = {},
                                            errc code = errc::invalid_argument);
+/// Refuses the value of a flag. The message is the flag, followed by `rest`.
+[[nodiscard]] tl::unexpected<error> refuse_flag(std::string_view flag, std::string_view rest,
+                                                std::string_view hint = {},
+                                                errc code = errc::invalid_argument);
 /// Prefixes the message of a value parser's error with "FLAG: ".
 [[nodiscard]] tl::unexpected<error> at_flag(std::string_view flag, error e);
 /// Returns excerpt(text) in quotes.

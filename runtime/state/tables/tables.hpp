@@ -161,7 +161,8 @@ struct advice {
                                  const advice& what);
 
 /// Turns the answer into an error and drops its result.
-void refuse(pb::Answer& answer, errc code, std::string message, std::string hint = {});
+void refuse(pb::Answer& answer, errc code, std::string message, std::string hint = {},
+            const error_details& details = {});
 /// Answers with errc::not_found for a VM.
 void no_such_vm(pb::Answer& answer, std::string_view tenant, std::string_view name);
 /// Like the above, but tells the caller if the VM is in the trash.
