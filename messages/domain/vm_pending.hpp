@@ -6,13 +6,49 @@
 // Until then, the VM's spec, addresses and replicas describe the running guest.
 #pragma once
 
-#include <algorithm>
-#include <utility>
+#include <google/protobuf/text_format.h>
 
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/check.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
 
 namespace blixard {
+
+/// A setting that only waits for the next start: an `optional` field of pb::VmNext, and the field
+/// of pb::VmSpec that has its name.
+struct pending_field {
+  const google::protobuf::FieldDescriptor* in_next;
+  const google::protobuf::FieldDescriptor* in_spec;
+};
+
+[[nodiscard]] inline const std::vector<pending_field>& plain_pending_fields() {
+  static const auto all = [] {
+    std::vector<pending_field> out;
+    for (int i = 0; i < pb::VmNext::descriptor()->field_count(); ++i)
+      if (const auto* field = pb::VmNext::descriptor()->field(i); field->has_optional_keyword())
+        out.push_back({field, pb::VmSpec::descriptor()->FindFieldByName(field->name())});
+    return out;
+  }();
+  return all;
+}
+
+/// This and the next function carry a value of any type between fields of different messages.
+[[nodiscard]] inline std::string field_as_text(const google::protobuf::Message& from,
+                                               const google::protobuf::FieldDescriptor* field) {
+  std::string out;
+  google::protobuf::TextFormat::PrintFieldValueToString(from, field, -1, &out);
+  return out;
+}
+
+inline void set_from_text(google::protobuf::Message& to,
+                          const google::protobuf::FieldDescriptor* field, const std::string& text) {
+  CHECK(google::protobuf::TextFormat::ParseFieldValueFromString(text, field, &to));
+}
 
 /// Moves the pending settings into the spec. Called when the VM has restarted or is about to.
 inline void apply_pending_settings(pb::Vm& vm) {
@@ -21,9 +57,9 @@ inline void apply_pending_settings(pb::Vm& vm) {
   vm.clear_next();
   auto& spec = *vm.mutable_spec();
   if (next.copies() != 0) spec.set_copies(next.copies());
-  if (next.has_copy_lag_seconds()) spec.set_copy_lag_seconds(next.copy_lag_seconds());
-  if (next.has_tracks_changes()) spec.set_tracks_changes(next.tracks_changes());
-  if (next.has_screen()) spec.set_screen(next.screen());
+  for (const auto& [in_next, in_spec] : plain_pending_fields())
+    if (pb::VmNext::GetReflection()->HasField(next, in_next))
+      set_from_text(spec, in_spec, field_as_text(next, in_next));
   if (!next.nics().empty()) {
     *spec.mutable_nics() = next.nic_specs();
     *vm.mutable_nics() = next.nics();

@@ -111,6 +111,8 @@ struct vm_setting {
   std::string_view value = {};  // the placeholder in the help
   std::string_view help;
   std::string_view set_help = {};  // for `vm set`, if it differs
+  /// If set, `vm show` has a line with this label, unless the setting has its default.
+  std::string_view label = {};
 
   bool is_repeated = false;
   std::uint64_t min = 0;
@@ -125,6 +127,9 @@ struct vm_setting {
   std::uint64_t default_value = 0;
   /// Describes the default if there is no `default_value`.
   std::string_view default_text = {};
+  /// The cluster or an admin may choose the value, so a stack that omits it leaves it alone.
+  bool is_chosen = false;
+  bool is_secret = false;  // its value is never shown
 
   effect change = effect::immediately;
   required_role needs = {};

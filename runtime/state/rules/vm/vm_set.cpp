@@ -93,19 +93,12 @@ void defer_until_start(const command_context& w, const pb::Vm& old, pb::Vm& next
     later.set_copies(requested.copies());
     requested.set_copies(current.copies());
   }
-  if (requested.copy_lag_seconds() != current.copy_lag_seconds()) {
-    later.set_copy_lag_seconds(requested.copy_lag_seconds());
-    requested.set_copy_lag_seconds(current.copy_lag_seconds());
-  }
-  if (requested.tracks_changes() != current.tracks_changes()) {
-    later.set_tracks_changes(requested.tracks_changes());
-    requested.set_tracks_changes(current.tracks_changes());
-  }
-  if (requested.screen() != current.screen()) {
-    later.set_screen(requested.screen());
-    requested.clear_screen();
-    if (current.has_screen()) requested.set_screen(current.screen());
-  }
+  for (const auto& [in_next, in_spec] : plain_pending_fields())
+    if (const auto value = field_as_text(requested, in_spec);
+        value != field_as_text(current, in_spec)) {
+      set_from_text(later, in_next, value);
+      model::copy_field(requested, current, in_spec);
+    }
   if (!are_same(next.nics(), old.nics())) {
     later.mutable_nics()->Swap(next.mutable_nics());
     later.mutable_nic_specs()->Swap(requested.mutable_nics());
