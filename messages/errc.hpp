@@ -48,7 +48,7 @@ enum class outcome : std::uint8_t { ok, fail, info };
 [[nodiscard]] errc errc_from_string(std::string_view name) noexcept;
 [[nodiscard]] outcome outcome_of(errc code) noexcept;
 
-/// Distinguishes errors that share a code. messages/error_details.hpp has the values.
+/// Distinguishes errors that share a code. messages/domain/error_details.hpp has the values.
 enum class error_cause : std::uint8_t;
 
 /// What a program may base a decision on, in place of an error's text. Each part is optional.

@@ -1,7 +1,6 @@
 // The table of VM settings, in the order of the help. The flags are also parsed in this order.
 #include <algorithm>
 
-#include "messages/domain/health_defaults.hpp"
 #include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_devices.hpp"
 #include "messages/limits.hpp"

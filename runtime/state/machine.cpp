@@ -10,10 +10,10 @@
 #include <type_traits>
 
 #include "messages/byte_limits.hpp"
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/identities.hpp"
 #include "messages/domain/image_holders.hpp"
 #include "messages/domain/principal.hpp"
-#include "messages/error_details.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/os/heap.hpp"

@@ -4,8 +4,8 @@
 #include <string>
 #include <utility>
 
-#include "messages/domain/health_defaults.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/domain/vm_health.hpp"
 #include "messages/limits.hpp"
 #include "runtime/describe/text.hpp"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "messages/domain/health_defaults.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "runtime/describe/reasons.hpp"
 
 namespace blixard::vm {

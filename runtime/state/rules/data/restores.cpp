@@ -7,11 +7,11 @@
 #include <utility>
 #include <vector>
 
-#include "messages/domain/health_defaults.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pci_layout.hpp"
 #include "messages/domain/restores.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "runtime/base/text/derived_name.hpp"
 #include "runtime/describe/restores.hpp"
 #include "runtime/state/core/level.hpp"

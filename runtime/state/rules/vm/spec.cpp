@@ -5,8 +5,8 @@
 #include <set>
 #include <string_view>
 
-#include "messages/domain/health_defaults.hpp"
 #include "messages/domain/levels.hpp"
+#include "messages/domain/vm_defaults.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/names.hpp"
