@@ -118,11 +118,15 @@ tl::expected<std::uint64_t, error> node_number(std::string_view text) {
   return *n;
 }
 
-tl::unexpected<error> refuse_flag(std::string_view flag, std::string_view rest,
-                                  std::string_view hint, errc code) {
-  auto out = refuse(std::string{flag} + std::string{rest}, hint, code);
-  out.value().details.flag = flag;
-  return out;
+tl::unexpected<error> refuse_flag(std::string_view flag, const std::string& rest,
+                                  std::string_view hint) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::string{flag} + " " + rest,
+                                   std::string{hint}, {.flag = std::string{flag}}));
+}
+
+tl::unexpected<error> refuse_value(std::string_view flag, const std::string& why,
+                                   std::string_view hint) {
+  return at_flag(flag, refuse(why, hint).value());
 }
 
 tl::unexpected<error> at_flag(std::string_view flag, error e) {

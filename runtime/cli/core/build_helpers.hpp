@@ -17,10 +17,12 @@ using checked = tl::expected<void, error>;
 
 [[nodiscard]] tl::unexpected<error> refuse(std::string message, std::string_view hint = {},
                                            errc code = errc::invalid_argument);
-/// Refuses the value of a flag. The message is the flag, followed by `rest`.
-[[nodiscard]] tl::unexpected<error> refuse_flag(std::string_view flag, std::string_view rest,
-                                                std::string_view hint = {},
-                                                errc code = errc::invalid_argument);
+/// Refuses a flag with the message "FLAG REST", such as "--for needs --keep-replicas".
+[[nodiscard]] tl::unexpected<error> refuse_flag(std::string_view flag, const std::string& rest,
+                                                std::string_view hint = {});
+/// Refuses a flag's value with the message "FLAG: WHY".
+[[nodiscard]] tl::unexpected<error> refuse_value(std::string_view flag, const std::string& why,
+                                                 std::string_view hint = {});
 /// Prefixes the message of a value parser's error with "FLAG: ".
 [[nodiscard]] tl::unexpected<error> at_flag(std::string_view flag, error e);
 /// Returns excerpt(text) in quotes.
