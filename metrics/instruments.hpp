@@ -124,12 +124,12 @@ inline constexpr bucket_layout size_buckets{0, 16, 0};
 class histogram {
  public:
   /// `value` is in nanoseconds (kind::durations) or a plain count (kind::sizes).
-  void observe(std::uint64_t value) const noexcept {
+  void observe(std::uint64_t value, std::uint64_t times = 1) const noexcept {
     const auto slot = detail::this_slot();
     cell* mine = first_ + slot * stride_;
     const bool exclusive = slot < exclusive_slots;
-    detail::add(mine[layout_->index(value)], 1, exclusive);
-    detail::add(mine[layout_->count()], value, exclusive);
+    detail::add(mine[layout_->index(value)], times, exclusive);
+    detail::add(mine[layout_->count()], value * times, exclusive);
   }
 
  private:

@@ -41,6 +41,8 @@ constexpr request_id lease_request{100};
 constexpr request_id down_request{101};
 constexpr request_id report_request{102};
 constexpr std::uint64_t ticks_per_node_count = 4;
+/// How long puts that are answered wait for the next sync before they are applied anyway.
+constexpr std::uint64_t answered_wait_ns = 2'000'000;
 constexpr std::uint64_t usual_lease_ns = std::chrono::nanoseconds(limits::lease_duration).count();
 
 /// The Raft actor refuses a node that joins at one of these addresses.
@@ -76,7 +78,10 @@ node_state::node_state(caf::actor_config& config, host* where, const links& to, 
 }
 
 node_state::~node_state() {
-  if (loop_ != nullptr) loop_->remove_hook(*this);
+  if (loop_ != nullptr) {
+    loop_->remove_hook(*this);
+    loop_->cancel(apply_timer_);
+  }
   if (info_.is_exiting.load(std::memory_order_relaxed)) leak_at_exit(replica_.take_state());
 }
 
@@ -89,17 +94,24 @@ node_state::behavior_type node_state::make_behavior() {
   return {
       [this](committed& batch) { apply(batch); },
       [this](const ready_reads& r) { replica_.read(r); },
-      [this](const local_query& q) { reader_.local(q); },
+      [this](const local_query& q) {
+        apply_answered();
+        reader_.local(q);
+      },
       [this](const install_snapshot& s) { replica_.install(s.snap); },
       [this](machine_loaded& m) { switch_machine(m); },
       [this](const take_snapshot& t) {
+        apply_answered();
         // Taking the view is O(1). Another thread encodes it and passes the result to the WAL
         // actor.
         start_snapshot_encoder(snapshots_, system(), info_, to_.wal, machine_.view(),
                                {info_.cluster, t.conf});
       },
       [this](tick_atom) { tick(); },
-      [this](const status_query& q) { reader_.cluster_status(q); },
+      [this](const status_query& q) {
+        apply_answered();
+        reader_.cluster_status(q);
+      },
       [this](const local_answer& a) { on_answer(a); },
       [this](longer_lease_atom) { request_longer_lease(); },
       [this](leave_atom) {
@@ -113,10 +125,29 @@ node_state::behavior_type node_state::make_behavior() {
 
 void node_state::apply(committed& batch) {
   const auto started = net::monotonic_ns();
+  const bool had_answered = static_cast<bool>(replica_.last_answered());
   answers_.list.reserve(batch.origins.size());
   replica_.apply(std::move(batch));
-  metrics_.applied.add(std::exchange(applied_, 0));
+  if (loop_ == nullptr) replica_.apply_answered();
   metrics_.apply_duration.observe(net::monotonic_ns() - started);
+  if (had_answered || !replica_.last_answered()) return;
+  loop_->cancel(apply_timer_);
+  apply_timer_ = loop_->after(answered_wait_ns, [this] { apply_answered(); });
+}
+
+void node_state::apply_answered() {
+  if (!replica_.last_answered()) return;
+  const auto started = net::monotonic_ns();
+  replica_.apply_answered();
+  metrics_.apply_duration.observe(net::monotonic_ns() - started);
+}
+
+// The transport's hook has run, so the answers and the next append are on their way. If the log has
+// grown, this thread would now only wait for a sync.
+void node_state::end_of_turn() noexcept {
+  const auto answered = replica_.last_answered();
+  if (answered && info_.flags->raft().last > answered) apply_answered();
+  reader_.end_turn();
 }
 
 void node_state::switch_machine(machine_loaded& m) {
@@ -141,6 +172,11 @@ void node_state::answer(const origin& to, const entry& e, pb::Answer& result) {
   if (e.kind == entry_kind::conf) add_members(result);
   if (result.has_nodes()) state::show_conditions(current_node_view(info_), result);
   answers_.list.push_back({to, answer_frame(to.request, result)});
+}
+
+void node_state::answer_puts(const origin& to, slice result) {
+  answers_.list.push_back(
+      {to, frame::make({.kind = frame_kind::answer, .request = to.request}, std::move(result))});
 }
 
 void node_state::refuse(const origin& to, const error& why) {
@@ -206,6 +242,7 @@ void node_state::vms_changed(vm_update&& changed) {
 }
 
 void node_state::state_applied(log_index index) {
+  metrics_.applied.add(std::exchange(applied_, 0));
   const bool registered = replica_.registration().registered();
   info_.registered.store(registered, std::memory_order_release);
   if (info_.network != nullptr) {

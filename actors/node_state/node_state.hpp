@@ -3,8 +3,8 @@
 // other actors of changes: the VM actor of this node's VMs, the cache actor of a new inventory, the
 // router of the members' addresses, and the Raft actor of the nodes that can hold a lease.
 //
-// The actor runs on the I/O loop, so an entry is applied and its client answered in the loop
-// iteration that committed the entry. Slow work runs on separate threads (snapshot_worker.hpp).
+// The actor runs on the I/O loop, so a client is answered in the loop iteration that committed its
+// entry. Slow work runs on separate threads (snapshot_worker.hpp).
 //
 // The node's periodic background work is in consensus::controllers.
 #pragma once
@@ -52,6 +52,7 @@ class node_state final : public hosted<state_actor::base>,
   // consensus::state_replica::listener
   void entry_applied(const entry& e) override;
   void answer(const origin& to, const entry& e, pb::Answer& result) override;
+  void answer_puts(const origin& to, slice result) override;
   void refuse(const origin& to, const error& why) override;
   void new_state() override;
   void on_inventory_changed() override;
@@ -73,6 +74,7 @@ class node_state final : public hosted<state_actor::base>,
   }
 
   void apply(committed& batch);
+  void apply_answered();
   void switch_machine(machine_loaded& m);
   void add_members(pb::Answer& answer) const;
   void update_level();
@@ -80,7 +82,7 @@ class node_state final : public hosted<state_actor::base>,
   void publish_time();
   void publish_permissions();
   void publish_backups();
-  void end_of_turn() noexcept override { reader_.end_turn(); }
+  void end_of_turn() noexcept override;
 
   void tick();
   void publish_registered_disk();
@@ -113,6 +115,7 @@ class node_state final : public hosted<state_actor::base>,
   notifications::dispatcher dispatcher_;
   event_log event_log_{info_.self, {}};
   net::loop* loop_;
+  net::timer_id apply_timer_;
   const std::function<void(const state::inventory&)> on_nodes_;
   worker snapshots_{"blixard-state", snapshot_threads};
 };

@@ -34,10 +34,6 @@
 namespace blixard::actors {
 namespace {
 
-// The fixed cost of a read, charged to the turn's budget in addition to its answer. A key lookup
-// takes only one or two microseconds, so it is not worth reading the clock for; other queries are
-// also timed.
-constexpr std::size_t per_read_bytes = 256;
 // The cost charged if another actor builds the answer.
 constexpr std::size_t delegated_read_bytes = 16 * limits::KiB;
 // The number of list chunks built on the I/O loop: about 50 us of work.
@@ -128,23 +124,8 @@ void state_reader::wait(const origin& from, const frame_ptr& query, bool is_list
   refuse(from, e);
 }
 
-/// The fast path for the usual get, whose key exists and whose value is small. Returns false for
-/// every other query.
-bool state_reader::answer_get(const origin& from, const frame& query, answers& out) {
-  const auto get = info_.witness ? std::nullopt : state::view_kv_get(query.body());
-  const auto* item = get ? machine_.contents().kv.find(get->key) : nullptr;
-  if (item == nullptr || item->stored_bytes() > peer_answer_max_bytes / 2) return false;
-  if (get->is_stale) metrics_.stale_reads.add();
-  auto body =
-      state::encode_answer(*item, machine_.applied_index(), info_.flags->term(), info_.self);
-  reads_.spend(per_read_bytes + body.size());
-  out.list.push_back(
-      {from, frame::make({.kind = frame_kind::answer, .request = from.request}, std::move(body))});
-  return true;
-}
-
 void state_reader::evaluate(const origin& from, const frame_ptr& query, answers& out) {
-  if (answer_get(from, *query, out)) return;
+  if (answer_gets(from, *query, out)) return;
   pb::Query q;
   if (!parse(q, query->body())) {
     refuse(from, make_error(errc::invalid_argument, "not a query"));

@@ -24,6 +24,7 @@
 #include "actors/node_state/state_metrics.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/worker.hpp"
+#include "runtime/state/tables/key_requests.hpp"
 #include "runtime/state/tables/machine.hpp"
 
 namespace blixard::actors {
@@ -89,8 +90,13 @@ class state_reader {
   void serve_event_waiters(std::uint64_t now_ns);
   void audit_read(const origin& from, const pb::Query& q, const frame_ptr& frame, errc refusal);
 
+  // The fixed cost of a read, charged to the turn's budget in addition to its answer. A key lookup
+  // takes only one or two microseconds, so it is not worth reading the clock for; other queries are
+  // also timed.
+  static constexpr std::size_t per_read_bytes = 256;
+
   void serve(const origin& from, const frame_ptr& query, answers& out);
-  [[nodiscard]] bool answer_get(const origin& from, const frame& query, answers& out);
+  [[nodiscard]] bool answer_gets(const origin& from, const frame& query, answers& out);
   void evaluate(const origin& from, const frame_ptr& query, answers& out);
   void begin_list(list_read r, answers& out);
   void wait(const origin& from, const frame_ptr& query, bool is_list);
@@ -158,6 +164,8 @@ class state_reader {
   const state::machine& machine_;
   const std::string os_name_ = read_os_name();  // at startup, because the drive may hang later
   read_scheduler reads_;
+  std::vector<batches::operation> gets_;  // reused, like found_
+  state::found_keys found_;
   std::vector<waiting_digest> digests_;  // waiting for an index that is not applied yet; bounded
   std::vector<event_waiter> event_waiters_;
   log_index checked_event_index_;  // the last event index when the waiters were last checked

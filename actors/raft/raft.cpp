@@ -246,22 +246,22 @@ void raft_driver::leader_changed(node_id leader, blixard::term term) {
 }
 
 void raft_driver::note(member_event what, node_id who, std::uint64_t a, std::uint64_t b) {
-  count(what, a);
+  count(what, a, b);
   if (what >= member_event::campaigns)
     log(what, who, a, b);  // the kinds before it are too frequent to log
 }
 
-void raft_driver::count(member_event what, std::uint64_t a) {
+void raft_driver::count(member_event what, std::uint64_t a, std::uint64_t b) {
   switch (what) {
     case member_event::payload_copied:
       return metrics_.payload_copies.add();
     case member_event::committed:
-      metrics_.commit_duration.observe(a);
-      return metrics_.applied_proposals.add();
+      metrics_.commit_duration.observe(a, b);
+      return metrics_.applied_proposals.add(b);
     case member_event::refused:
-      return metrics_.refused.add();
+      return metrics_.refused.add(a);
     case member_event::outcome_lost:
-      return metrics_.unknown.add();
+      return metrics_.unknown.add(a);
     case member_event::reads_by_lease:
       return metrics_.lease_reads.add(a);
     case member_event::reads_by_round:

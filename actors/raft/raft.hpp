@@ -79,7 +79,7 @@ class raft_driver final : public hosted<raft_actor::base>, private consensus::me
   using hosted::send;
 
   void renew_lease(const lease_frame& f);
-  void count(consensus::member_event what, std::uint64_t a);
+  void count(consensus::member_event what, std::uint64_t a, std::uint64_t b);
   void log(consensus::member_event what, node_id who, std::uint64_t a, std::uint64_t b) const;
   void publish();
   void update_member_metrics(const conf_state& conf);

@@ -4,6 +4,7 @@
 
 #include "actors/frames.hpp"
 #include "actors/watchdog.hpp"
+#include "messages/key_batches.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/net/tls/tls_credentials.hpp"
 
@@ -139,6 +140,8 @@ void router::handle_frame(received_frame a, client_session* client) {
       (void)io_->send(a.connection, error_answer(h.request, make_overloaded(100), info_.self));
     return;
   }
+  a.batch_size = static_cast<std::uint16_t>(
+      std::min(batches::size_of(h.kind, a.frame->body().text()), batches::operations_max));
   if (client != nullptr) return handle_client_frame(*client, std::move(a));
   // The router assigns the class of requests, so that a sender cannot raise its own priority.
   const auto cls = is_request(h.kind) ? priority::normal : h.cls;
@@ -150,30 +153,31 @@ void router::queue(priority cls, received_frame a) {
   const auto waiting = is_request(a.frame->header().kind) ? origin_of(a) : origin{};
   const auto pushed = lanes_.push(cls, std::move(a), size);
   if (pushed.result == routing::push_result::refused && waiting.where != origin::kind::nobody) {
-    overloaded_count_.add();
+    overloaded_count_.add(waiting.operations());
     refuse(waiting, make_overloaded(pushed.retry_after_ms));
   }
 }
 
 bool router::admit(received_frame& a, priority cls) {
   const auto& h = a.frame->header();
-  auto credit = admission_.admit(a.connection, cls, now());
+  auto credit = admission_.admit(a.connection, cls, now(), a.operations());
   if (!credit.admitted && clients_.due(now())) {
     expire();  // reclaim the credits of expired requests without waiting for a tick
-    credit = admission_.admit(a.connection, cls, now());
+    credit = admission_.admit(a.connection, cls, now(), a.operations());
   }
   const auto bytes = a.frame->wire_size();
   if (credit.admitted && charge(routing::inbound_use::requests, bytes)) {
     const bool is_command = h.kind == frame_kind::command || h.kind == frame_kind::planned;
-    a.ticket = clients_.add({a.connection, h.request, bytes, is_command}, a.deadline_ns);
+    a.ticket =
+        clients_.add({a.connection, h.request, bytes, a.operations(), is_command}, a.deadline_ns);
     a.is_admitted = true;
     return true;
   }
   if (credit.admitted) {
-    admission_.release(a.connection, cls, now());
+    admission_.release(a.connection, cls, now(), a.operations());
     credit.retry_after_ms = 100;
   }
-  overloaded_count_.add();
+  overloaded_count_.add(a.operations());
   if (io_ != nullptr)
     (void)io_->send(a.connection,
                     error_answer(h.request, make_overloaded(credit.retry_after_ms), info_.self));
@@ -210,6 +214,7 @@ void router::drain() {
 origin router::origin_of(const received_frame& a) const {
   const auto& h = a.frame->header();
   return {.where = a.peer ? origin::kind::peer : origin::kind::connection,
+          .batch_size = a.batch_size,
           .connection = a.connection,
           .peer = a.peer,
           .request = h.request,
@@ -345,7 +350,7 @@ void router::hold(const origin& from, frame_ptr frame, request_id sequence) {
   // A client's request is already charged for as long as it is open.
   const auto charged = from.where == origin::kind::peer ? frame->wire_size() : 0;
   if (held_.size() >= held_max || (charged > 0 && !charge(routing::inbound_use::held, charged))) {
-    overloaded_count_.add();
+    overloaded_count_.add(from.operations());
     refuse(from, make_overloaded(100));
     return;
   }
@@ -375,7 +380,7 @@ void router::release_held() {
 
 void router::forward(const origin& from, const frame_ptr& frame, node_id to) {
   if (forwarded_.size() >= forwarded_max) {
-    overloaded_count_.add();
+    overloaded_count_.add(from.operations());
     refuse(from, make_overloaded(100));
     return;
   }
@@ -394,7 +399,7 @@ void router::forward(const origin& from, const frame_ptr& frame, node_id to) {
                       "try again, or ask another node"));
     return;
   }
-  forwarded_count_.add();
+  forwarded_count_.add(from.operations());
   forwarded_.emplace(id, forwarded{from, frame, to, changes});
 }
 
@@ -478,7 +483,7 @@ void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
     const auto asked = clients_.close(to.ticket);
     if (!asked) return;
     give_back(routing::inbound_use::requests, asked->bytes);
-    admission_.release(to.connection, priority::normal, now());
+    admission_.release(to.connection, priority::normal, now(), asked->operations);
     if (asked->is_command && has_error(errc::permission_denied, *answer))
       record_denied_command(to.connection);
   }
@@ -623,7 +628,7 @@ void router::expire() {
                                "a command may or may not have been applied");
   clients_.expire(t, [&](const client_request& r) {
     give_back(routing::inbound_use::requests, r.bytes);
-    admission_.release(r.connection, priority::normal, t);
+    admission_.release(r.connection, priority::normal, t, r.operations);
     if (io_ != nullptr) (void)io_->send(r.connection, error_answer(r.request, late, info_.self));
   });
   local_.expire(t, [&](const local_caller& caller) {

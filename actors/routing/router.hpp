@@ -13,6 +13,9 @@
 //   lease_grant               the VM actor
 //   answer                    the caller on this node
 //
+// A batch of puts or gets is one request, with one permission check and one answer. It takes a
+// credit for each of its operations (messages/key_batches.hpp).
+//
 // A follower forwards a client's frame to the leader with the body untouched and a new request id,
 // and passes the answer back. While no leader is known, requests are held instead of rejected,
 // because an election takes a fraction of a second. Held requests are limited in number, bytes and
@@ -90,6 +93,11 @@ class router final : public hosted<router_actor::base> {
     routing::request_ticket ticket;  // set for a client's request
     std::uint64_t deadline_ns = 0;   // counted from arrival, including time in the lanes
     bool is_admitted = false;        // `ticket` is valid
+    std::uint16_t batch_size = 0;    // as in `origin`
+
+    [[nodiscard]] std::uint32_t operations() const noexcept {
+      return batch_size == 0 ? 1 : batch_size;
+    }
   };
   /// A client connection and its identity.
   struct client_session : client_identity {
@@ -110,6 +118,7 @@ class router final : public hosted<router_actor::base> {
     connection_id connection;
     request_id request;
     std::size_t bytes = 0;
+    std::uint32_t operations = 1;
     bool is_command = false;
   };
   struct local_caller {
@@ -241,7 +250,7 @@ class router final : public hosted<router_actor::base> {
   routing::lanes<received_frame> lanes_;
   routing::admission admission_;
   routing::inbound_budget* budget_;
-  routing::open_requests<client_request> clients_;  // each holds one credit
+  routing::open_requests<client_request> clients_;  // each holds its credits
   routing::open_requests<local_caller> local_;
   std::uint64_t ticks_ = 0;
   bool drain_scheduled_ = false;

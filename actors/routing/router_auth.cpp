@@ -12,6 +12,7 @@
 
 #include "actors/frames.hpp"
 #include "actors/routing/router.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/domain/principal.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/net/tls/tls_credentials.hpp"
@@ -140,9 +141,10 @@ std::optional<error> router::check_proposal(const frame& f, subject about) const
     return make_error(errc::too_large, "the command has " + std::to_string(f.body().size()) +
                                            " bytes; at most " + std::to_string(command_max_bytes) +
                                            " can be replicated");
-  if (about == subject::key_write && kind == frame_kind::command) return std::nullopt;
   // A witness does not know the cluster's feature level, so the leader checks that.
   const auto level = info_.witness ? limits::level : info_.level.load(std::memory_order_relaxed);
+  if (about == subject::key_write && kind == frame_kind::command && level >= key_batches_level)
+    return std::nullopt;
   const auto verdict =
       state::check_client_command(kind, f.body(), std::max(level, limits::level_min));
   if (verdict == errc::ok) return std::nullopt;
@@ -159,6 +161,13 @@ void router::handle_client_frame(client_session& session, received_frame a) {
   const auto kind = a.frame->header().kind;
   const auto about =
       kind == frame_kind::admin ? subject::other : state::subject_of(kind, a.frame->body());
+  if (a.batch_size > limits::client_outstanding_max) {
+    invalid_count_.add();
+    return reject_request(
+        a, make_error(errc::too_large, "a batch may have at most " +
+                                           std::to_string(limits::client_outstanding_max) +
+                                           " operations"));
+  }
   if (is_command(kind))
     if (const auto why = check_proposal(*a.frame, about)) {
       invalid_count_.add();
@@ -168,7 +177,7 @@ void router::handle_client_frame(client_session& session, received_frame a) {
     return accept_request(session, std::move(a), about);
   if (auth_queue_.size() >= held_max ||
       (session.may_be_too_new() && a.frame->body().size() > unauthenticated_request_max_bytes)) {
-    overloaded_count_.add();
+    overloaded_count_.add(a.operations());
     return reject_request(a, make_overloaded(100));
   }
   if (!admit(a, priority::normal)) return;

@@ -296,5 +296,7 @@ inline constexpr std::uint32_t merged_secrets_level = 6;
 inline constexpr std::uint32_t idle_tasks_level = 6;
 /// Notification targets and single sign-on have revisions, and single settings can be changed.
 inline constexpr std::uint32_t edited_settings_level = 6;
+/// An entry can hold a batch of puts, so a key's version is no longer the entry's index.
+inline constexpr std::uint32_t key_batches_level = 6;
 
 }  // namespace blixard

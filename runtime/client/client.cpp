@@ -46,6 +46,7 @@ struct slot {
   std::size_t lane = 0;
   std::uint64_t deadline_ns = never;
   bool is_internal = false;           // submitted by the client itself
+  bool may_join = false;              // it may travel in a batch
   std::size_t refusals = 0;           // refusals by nodes that did not process it
   std::uint64_t paused_until_ns = 0;  // paused after all nodes refused; 0 if not
   bool appended = false;              // its bytes are in a link's output stream
@@ -124,6 +125,7 @@ class client::impl {
     const auto now = monotonic_ns();
     s.deadline_ns = now + r.timeout_ms * ns_per_ms;
     s.appended = false;
+    s.may_join = !r.in_order;
     s.refusals = 0;
     s.paused_until_ns = 0;
     next_deadline_ns_ = std::min(next_deadline_ns_, s.deadline_ns);
@@ -242,14 +244,17 @@ class client::impl {
       if (has_other_addresses()) next_deadline_ns_ = std::min(next_deadline_ns_, now + silence_ns);
     }
     s.received_before = to.io.bytes_received();
-    s.stream_start =
-        to.io.append({.kind = s.request.kind,
-                      .cls = priority::normal,
-                      .length = static_cast<std::uint32_t>(s.request.body.size()),
-                      .deadline_ms = static_cast<std::uint32_t>(std::max<std::uint64_t>(left, 1)),
-                      .request = request_id{s.id},
-                      .target = s.request.target},
-                     s.request.body.bytes());
+    const frame_header header{
+        .kind = s.request.kind,
+        .cls = priority::normal,
+        .length = static_cast<std::uint32_t>(s.request.body.size()),
+        .deadline_ms = static_cast<std::uint32_t>(std::max<std::uint64_t>(left, 1)),
+        .request = request_id{s.id},
+        .target = s.request.target};
+    // A node refuses a batch as a whole, so none may reach across its limit.
+    if (to.outstanding == limits::client_outstanding_max) to.io.close_batches();
+    s.stream_start = s.may_join ? to.io.append_or_join(header, s.request.body)
+                                : to.io.append(header, s.request.body.bytes());
     s.appended = true;
     ++to.outstanding;
   }
@@ -324,6 +329,12 @@ class client::impl {
         continue;
       if (header.target) set_leader_hint(header.target);
       if (is_unavailable_error(body) && retry_on_next_node(*s)) continue;
+      if (body.empty() && s->request.kind == frame_kind::query &&
+          std::exchange(s->may_join, false)) {
+        detach_from_link(*s);  // its value did not fit into the batch's answer
+        routes_[s->lane].waiting.push_back(s->id);
+        continue;
+      }
       const auto done = free_slot(*s);
       if (done) done(body);
     }

@@ -1,7 +1,8 @@
 // The native protocol client: a few connections, many requests in flight, one thread.
 //
 // Each lane is one connection: TCP, an exchange of hellos, then pipelined frames. Answers arrive in
-// any order and are matched by request ID. The frames of one turn are gathered into one write.
+// any order and are matched by request ID. The frames of one turn are gathered into one write. Its
+// plain puts share one frame, and so do its gets (batcher.hpp). Callers do not see that.
 //
 // Unreachable nodes: if a connection is refused, times out, is rejected in the hello or is lost,
 // the lane moves to the next address. Each address is tried once per round. A request moves with

@@ -13,6 +13,7 @@
 #include <optional>
 
 #include "messages/check.hpp"
+#include "messages/domain/levels.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/clocks.hpp"
@@ -98,6 +99,7 @@ void client_lane::close() noexcept {
   want_read_ = false;
   peer_closed_ = false;
   peer_ = {};
+  batches_ = {};
   out_.clear();
   sent_ = 0;
   written_ = appended_ = received_ = 0;
@@ -112,16 +114,39 @@ void client_lane::set_write_interest(bool write) {
   blocked_ = write;
 }
 
-std::uint64_t client_lane::append(const frame_header& h, std::span<const std::byte> body) {
-  const auto start = appended_;
+void client_lane::write_frame(const frame_header& h, std::span<const std::byte> body) {
   const auto head = encode(h);
   out_.append(reinterpret_cast<const char*>(head.data()), head.size());
   out_.append(reinterpret_cast<const char*>(body.data()), body.size());
   appended_ += head.size() + body.size();
+}
+
+std::uint64_t client_lane::append(const frame_header& h, std::span<const std::byte> body) {
+  close_batches();
+  const auto start = appended_;
+  write_frame(h, body);
   return start;
 }
 
+std::uint64_t client_lane::append_or_join(const frame_header& h, const slice& body) {
+  auto result = takes_batches_ ? batches_.add(h, body) : batcher::verdict::not_batched;
+  if (result == batcher::verdict::close_first) {
+    close_batches();
+    result = batches_.add(h, body);
+  }
+  if (result != batcher::verdict::added) return append(h, body.bytes());
+  return appended_ + batches_.size_of(h.kind) - 1;
+}
+
+void client_lane::close_batches() {
+  while (batches_.has_open_batch()) {
+    const auto batch = batches_.close_one();
+    write_frame(batch.header, batch.body.bytes());
+  }
+}
+
 tl::expected<void, error> client_lane::flush() {
+  close_batches();
   want_read_ = false;
   std::size_t held = 0;
   do {
@@ -246,11 +271,19 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
                                      "it claims to be node " + to_string(peer_) +
                                          " but has the certificate of " + to_string(*tls_->other)));
   state_ = lane_state::ready;
+  takes_batches_ = hello.cluster_level() >= key_batches_level;
   if (options_.on_greeting) options_.on_greeting(last_hello_);
   return {};
 }
 
+tl::expected<std::optional<client_lane::received>, error> client_lane::next_of_batch() {
+  const auto one = batches_.next_answer();
+  if (!one) return failed("its answer to a batch is malformed");
+  return received{one->header, std::as_bytes(std::span{one->body})};
+}
+
 tl::expected<std::optional<client_lane::received>, error> client_lane::next_frame() {
+  if (batches_.is_answering()) return next_of_batch();
   while (in_end_ - in_begin_ >= frame_header_bytes) {
     const std::span<const std::byte> bytes(in_.data() + in_begin_, in_end_ - in_begin_);
     const auto h = decode_header(bytes);
@@ -260,6 +293,8 @@ tl::expected<std::optional<client_lane::received>, error> client_lane::next_fram
     if (bytes.size() < frame_header_bytes + h->length) break;
     in_begin_ += frame_header_bytes + h->length;
     const auto body = bytes.subspan(frame_header_bytes, h->length);
+    if (batches_.begin_answer(*h, {reinterpret_cast<const char*>(body.data()), body.size()}))
+      return next_of_batch();
     if (state_ == lane_state::ready) return received{*h, body};
     if (h->kind != frame_kind::hello) return failed("it did not start with a hello message");
     if (auto ok = accept_hello(body); !ok) return tl::unexpected(ok.error());

@@ -21,6 +21,7 @@
 #include "messages/errc.hpp"
 #include "messages/frame.hpp"
 #include "runtime/base/text/endpoint.hpp"
+#include "runtime/client/batcher.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/net/tls/tls_stream.hpp"
 
@@ -52,12 +53,18 @@ class client_lane {
 
   /// Appends a frame to the output, and returns the stream offset of its first byte.
   std::uint64_t append(const frame_header& h, std::span<const std::byte> body);
+  /// Like append(), but a plain put or a get joins those that wait on this connection. The result
+  /// is then an offset before the end of their frame, which rises with each of them.
+  std::uint64_t append_or_join(const frame_header& h, const slice& body);
+  /// Appends the frames of the open batches, so that later requests start new ones.
+  void close_batches();
   /// Returns the bytes passed to the kernel or to TLS on this connection.
   [[nodiscard]] std::uint64_t written() const noexcept { return written_; }
   /// Returns the bytes received on this connection.
   [[nodiscard]] std::uint64_t bytes_received() const noexcept { return received_; }
   [[nodiscard]] bool wants_flush() const noexcept {
-    return state_ == lane_state::ready && sent_ < out_.size() && !blocked_;
+    return state_ == lane_state::ready && (sent_ < out_.size() || batches_.has_open_batch()) &&
+           !blocked_;
   }
   /// Sends as much as the kernel accepts. Fails if the connection is broken.
   tl::expected<void, error> flush();
@@ -72,11 +79,14 @@ class client_lane {
     std::span<const std::byte> body;  // valid until the next call on this lane
   };
   /// Returns the next complete frame. The hello is consumed internally and makes the lane ready.
+  /// The answer to a batch is returned as one frame for each of its requests (batcher::answer).
   /// Fails on malformed input, or if the hello refuses this client.
   tl::expected<std::optional<received>, error> next_frame();
 
  private:
   void set_write_interest(bool write);
+  void write_frame(const frame_header& h, std::span<const std::byte> body);
+  tl::expected<std::optional<received>, error> next_of_batch();
   tl::expected<void, error> send_hello();
   tl::expected<void, error> accept_hello(std::span<const std::byte> body);
   void reserve_input();
@@ -94,6 +104,8 @@ class client_lane {
   bool want_read_ = false;                 // sending must wait for the TLS handshake
   node_id peer_;
   greeting last_hello_;
+  bool takes_batches_ = false;  // all nodes of the cluster know batches
+  batcher batches_;
   std::string out_;
   std::size_t sent_ = 0;  // bytes of out_ already written
   std::uint64_t written_ = 0;

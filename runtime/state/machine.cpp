@@ -39,6 +39,7 @@
 #include "runtime/state/rules/network/services.hpp"
 #include "runtime/state/rules/workflows/workflows.hpp"
 #include "runtime/state/tables/host_view.hpp"
+#include "runtime/state/tables/key_requests.hpp"
 #include "runtime/state/tables/replica_invariants.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
@@ -70,6 +71,7 @@ void reset(applied_result& r, bool is_put) {
   if (kept != nullptr) r.answer->set_allocated_kv(kept);
   r.changed = {};
   r.duplicate = false;
+  r.refused_puts.clear();
 }
 
 /// Encodes the message and hint of a remembered answer. They are not part of the digest, so they
@@ -107,7 +109,7 @@ void add_derived_text(const fleet& all, pb::Answer& answer) {
 
 /// The router checks these commands, which are too frequent to carry a caller.
 bool is_about_keys(const pb::Command& c) {
-  return c.has_kv_put() || c.has_kv_cas() || c.has_kv_delete();
+  return c.has_kv_put() || c.has_kv_puts() || c.has_kv_cas() || c.has_kv_delete();
 }
 
 /// Hashes the caller's name for its session; 0 if there is no caller. Root on any node has the same
@@ -152,8 +154,8 @@ void refuse(pb::Answer& answer, errc code, std::string message, std::string hint
 
 void machine::tables::apply(const entry& e, applied_result& out) {
   CHECK_EQ(e.index, applied.next());
-  const auto put = e.kind == entry_kind::normal ? view_kv_put(e.data) : std::nullopt;
-  reset(out, put && put->client.empty());
+  const bool has_plain_puts = read_plain_puts(*this, e, plain_puts);
+  reset(out, has_plain_puts);
   applied = e.index;
   applied_term = e.term;
   if (applied.value() % entries_per_heap_tidy == 0) sort_freed_chunks();
@@ -170,7 +172,9 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     out.answer->mutable_done();
   } else if (e.data.empty()) {
     out.answer->mutable_done();
-  } else if (put) {
+  } else if (has_plain_puts) {
+    put_keys(command_context{*this}, plain_puts, e.data, out);
+  } else if (const auto put = view_kv_put(e.data)) {
     execute_once(put->client, put->seq, 0, e, out,
                  [&](pb::Answer&) { put_key(command_context{*this}, *put, out); });
     if (out.duplicate) add_derived_text(vms_and_nodes, *out.answer);
@@ -541,7 +545,7 @@ host_view machine::for_hosts() const {
 }
 
 machine::sizes machine::size() const noexcept {
-  return {t_->kv.items().size(),
+  return {t_->kv.size(),
           t_->vms_and_nodes.vms().size(),
           t_->vms_and_nodes.inventory().nodes.size(),
           t_->sessions.clients().size(),

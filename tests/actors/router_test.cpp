@@ -6,6 +6,7 @@
 
 #include <cstring>
 
+#include "messages/domain/levels.hpp"
 #include "tests/actors/stubs.hpp"
 
 namespace blixard::actors::test {
@@ -270,6 +271,36 @@ TEST(router, a_request_without_a_deadline_returns_its_credit_after_the_default_t
   r.tick(2);
   r.client_asks(1);
   EXPECT_EQ(r.proposed(), limits::client_outstanding_max + 1);
+}
+
+TEST(router, a_batch_takes_a_credit_for_each_of_its_puts) {
+  routed r;
+  r.info.level = limits::level;
+  r.lead();
+  const auto accepts_batch_of = [&r](std::size_t puts) {
+    pb::Command c;
+    for (; puts > 0; --puts) c.mutable_kv_puts()->add_puts()->set_key("k");
+    const auto before = r.proposed();
+    inbound in{connection_id{9}, node_id{}, {}};
+    in.frames.push_back(
+        frame::make({.kind = frame_kind::command, .deadline_ms = 1000}, to_slice(c)));
+    caf::anon_send(r.to.router, std::move(in));
+    r.run();
+    return r.proposed() > before;
+  };
+  EXPECT_FALSE(accepts_batch_of(limits::client_outstanding_max + 1));
+  EXPECT_TRUE(accepts_batch_of(limits::client_outstanding_max - 2));
+  EXPECT_FALSE(accepts_batch_of(3));
+  EXPECT_TRUE(accepts_batch_of(2));
+  const auto from = r.seen.proposals_batches.back().list.front().from;
+  caf::anon_send(r.to.router, answers{{{from, answer_frame(from.request, pb::Answer{})}}});
+  EXPECT_FALSE(accepts_batch_of(3));
+  EXPECT_TRUE(accepts_batch_of(2));
+  r.tick(11);
+  EXPECT_TRUE(accepts_batch_of(limits::client_outstanding_max));
+  r.tick(11);
+  r.info.level = key_batches_level - 1;
+  EXPECT_FALSE(accepts_batch_of(2));
 }
 
 TEST(router, closing_a_connection_resets_its_credits) {

@@ -104,6 +104,7 @@ if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
       repair_forgotten repair_by_old_append copy_is_original majority_of_copies witness_has_data witness_leads
       gate_ignored ack_before_sync ack_newest_sequence hard_state_not_written restart_forgets_vote restart_loses_tail
       ack_before_commit fail_when_unknown retry_without_session skip_after_install reorder_applied lease_without_margin
+      read_misses_answered_puts
       lease_without_quorum everybody_votes removal_reported_by_one lease_from_arrival empty_disk_votes removed_id_is_new
       disk_binds_nobody lost_disk_comes_back moved_peer_unheard absent_know_all task_begun_twice image_without_task
       drain_ends_early drain_without_bound drain_asks_once placed_by_id capacity_given_twice trash_keeps_nothing

@@ -56,6 +56,7 @@ void clients::start(client_state& c, std::uint64_t now) {
                          : op_kind::erase;
   if (c.op.kind == op_kind::put || c.op.kind == op_kind::cas) c.op.value = ++next_value_;
   if (c.op.kind == op_kind::cas) c.op.expected = seen_[c.key];
+  c.is_plain = c.op.kind == op_kind::put && !dice_.one_in(3);
   c.op.invoked = now;
   ++c.seq;
   c.attempts = 0;
@@ -67,8 +68,10 @@ client_request clients::encode(std::uint32_t client, const client_state& c) cons
   client_request r{.client = client, .attempt = c.attempt};
   const auto key = key_name(c.key);
   pb::Command command;
-  command.set_client("c" + std::to_string(client));
-  command.set_seq(c.seq);
+  if (!c.is_plain) {
+    command.set_client("c" + std::to_string(client));
+    command.set_seq(c.seq);
+  }
   switch (c.op.kind) {
     case op_kind::get:
       r.read = true;
@@ -99,7 +102,7 @@ clients::action clients::on_time(std::uint32_t client, std::uint64_t now) {
     c.guess = {};
     c.open = false;
   }
-  if (c.busy && c.attempts >= attempts_max) give_up(c);
+  if (c.busy && (c.attempts >= attempts_max || (c.is_plain && c.may_have_run))) give_up(c);
   if (!c.busy) {
     if (left_ == 0) return {};
     start(c, now);
@@ -126,8 +129,11 @@ bool clients::on_reply(const client_reply& r, std::uint64_t now) {
       }
       if (c.op.kind != op_kind::get) {
         acknowledged_.push_back({log_index{r.answer->index()}, term{r.answer->term()}});
-        last_[r.client] = {c, log_index{r.answer->index()}};
+        if (!c.is_plain) last_[r.client] = {c, log_index{r.answer->index()}};
       }
+      if (r.answer->has_kv())
+        check_version(c.op.kind == op_kind::get ? value_of(*r.answer) : c.op.value,
+                      r.answer->kv().version());
       finish(c, now, result_of(*r.answer),
              c.op.kind == op_kind::get ? value_of(*r.answer) : c.op.value);
       return true;
@@ -148,6 +154,14 @@ void clients::finish(client_state& c, std::uint64_t now, op_result result, std::
   history_[c.key].push_back(c.op);
   ++answered_;
   c.busy = false;
+}
+
+// The version in a put's answer is computed before the put is applied.
+void clients::check_version(std::uint64_t value, std::uint64_t version) {
+  const auto known = versions_.try_emplace(value, version).first->second;
+  if (known != version)
+    throw failure("answers", "value " + std::to_string(value) + " has the versions " +
+                                 std::to_string(known) + " and " + std::to_string(version));
 }
 
 // If no attempt can have run, the operation definitely did not happen. It is left out of the
@@ -174,6 +188,7 @@ void clients::switch_cluster(const new_cluster& now, std::uint64_t at) {
   home_ = now.home;
   history_.clear();
   acknowledged_.clear();
+  versions_.clear();
   for (std::uint64_t key = 0; key < keys_; ++key) {
     seen_[key] = now.values[key];
     if (seen_[key] != 0)

@@ -1,7 +1,8 @@
 // Simulated clients that read and write keys and record the results. Each client runs one operation
 // at a time, sends it to the node that it assumes is the leader, and retries with the same
 // operation id. If a client gives up, the outcome is unknown, unless every attempt was definitely
-// rejected.
+// rejected. Two puts in three are plain: they have no operation id, so that the leader packs them
+// and answers them at the commit. Those are retried only after a definite rejection.
 #pragma once
 
 #include <cstdint>
@@ -72,6 +73,7 @@ class clients {
     std::uint64_t seq = 0;
     std::uint64_t attempt = 0;
     std::uint64_t attempts = 0;  // attempts of the current operation
+    bool is_plain = false;
     bool busy = false;
     bool open = false;          // an attempt is in progress
     bool may_have_run = false;  // an attempt ended with an unknown outcome
@@ -81,6 +83,7 @@ class clients {
 
   void start(client_state& c, std::uint64_t now);
   void finish(client_state& c, std::uint64_t now, op_result result, std::uint64_t value);
+  void check_version(std::uint64_t value, std::uint64_t version);
   void give_up(client_state& c);
   [[nodiscard]] client_request encode(std::uint32_t client, const client_state& c) const;
 
@@ -100,6 +103,7 @@ class clients {
   std::vector<std::uint64_t> seen_;  // by key: a recently read or written value, for cas
   std::map<std::uint64_t, std::vector<operation>> history_;
   std::vector<acknowledged_write> acknowledged_;
+  std::map<std::uint64_t, std::uint64_t> versions_;  // by value, which is written only once
 };
 
 }  // namespace blixard::sim

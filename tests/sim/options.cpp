@@ -117,6 +117,7 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "snapshot_without_dir_sync",
     "refused_segment_forgotten",
     "reorder_applied",
+    "read_misses_answered_puts",
     "skip_after_install",
     "sessions_lost",
     "applied_twice",

@@ -80,6 +80,8 @@ enum class bug : std::uint8_t {
   // --- State machine
   /// Two committed entries are occasionally applied in the wrong order.
   reorder_applied,
+  /// A read is evaluated before the puts that were answered at their commit are applied.
+  read_misses_answered_puts,
   /// The first entry that is committed while a snapshot loads is skipped.
   skip_after_install,
   /// Snapshots omit the stored responses that deduplicate client retries.

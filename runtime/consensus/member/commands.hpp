@@ -20,12 +20,14 @@ class waiting_commands {
     std::uint64_t accepted_ns = 0;
   };
 
-  [[nodiscard]] std::size_t size() const noexcept { return all_.size(); }
+  /// Returns the number of operations, of which a batch has several.
+  [[nodiscard]] std::size_t size() const noexcept { return operations_; }
 
   // Inserts in index order. A command from an earlier term of this node may still be waiting at a
   // higher index: another leader truncated it, but its outcome is open until an entry is committed
   // there.
   void add(const pending_command& c) {
+    operations_ += c.from.operations();
     if (all_.empty() || all_.back().index <= c.index) return all_.push_back(c);
     all_.insert(std::ranges::upper_bound(all_, c.index, {}, &pending_command::index), c);
   }
@@ -34,7 +36,7 @@ class waiting_commands {
   /// commands whose entries were replaced.
   template <class Applied, class Lost>
   void settle(const entry& e, const Applied& applied, const Lost& lost) {
-    for (; !all_.empty() && all_.front().index <= e.index; all_.pop_front()) {
+    for (; !all_.empty() && all_.front().index <= e.index; pop()) {
       const auto& c = all_.front();
       if (c.index == e.index && c.term == e.term)
         applied(c);
@@ -50,19 +52,27 @@ class waiting_commands {
     if (committed <= committed_term_) return;
     committed_term_ = committed;
     std::erase_if(all_, [&](const pending_command& c) {
-      if (c.term < committed) lost(c);
-      return c.term < committed;
+      if (c.term >= committed) return false;
+      operations_ -= c.from.operations();
+      lost(c);
+      return true;
     });
   }
   /// Removes all commands up to index `through` and calls `each` for them.
   template <class Each>
   void forget(log_index through, const Each& each) {
-    for (; !all_.empty() && all_.front().index <= through; all_.pop_front()) each(all_.front());
+    for (; !all_.empty() && all_.front().index <= through; pop()) each(all_.front());
   }
 
  private:
+  void pop() noexcept {
+    operations_ -= all_.front().from.operations();
+    all_.pop_front();
+  }
+
   std::deque<pending_command> all_;  // sorted by index
-  blixard::term committed_term_;     // highest term of a committed entry
+  std::size_t operations_ = 0;
+  blixard::term committed_term_;  // highest term of a committed entry
 };
 
 }  // namespace blixard::consensus

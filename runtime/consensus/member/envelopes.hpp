@@ -34,6 +34,7 @@ namespace blixard::consensus {
 struct origin {
   enum class kind : std::uint8_t { nobody, connection, peer, local };
   kind where = kind::nobody;
+  std::uint16_t batch_size = 0;    // the puts or gets in the request; 0 if it is not a batch
   connection_id connection;        // kind::connection
   node_id peer;                    // kind::peer
   request_id request;              // echoed in the response
@@ -45,6 +46,8 @@ struct origin {
   [[nodiscard]] bool is_late(std::uint64_t now_ns) const noexcept {
     return deadline_ns != 0 && deadline_ns < now_ns;
   }
+  /// Returns what the request counts as in limits and metrics.
+  [[nodiscard]] std::size_t operations() const noexcept { return batch_size == 0 ? 1 : batch_size; }
 };
 
 // ---------------------------------------------------------------- inputs
@@ -56,7 +59,7 @@ struct raft_frames {
 };
 struct proposal {
   origin from;
-  frame_ptr frame;  // body: encoded pb::Command, proposed verbatim
+  frame_ptr frame;  // body: encoded pb::Command
 };
 struct proposals {
   pooled_vector<proposal> list;
@@ -139,6 +142,7 @@ struct incoming_chunk {
 struct committed {
   entry_batch entries;
   // The waiting callers, sorted by index. Entries that are not listed have no caller on this node.
+  // An entry of plain puts may have several callers, in the order of their puts.
   pooled_vector<std::pair<log_index, origin>> origins;
 };
 struct ready_reads {

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "messages/domain/levels.hpp"
 #include "messages/domain/principal.hpp"
 #include "messages/generation.hpp"
 #include "messages/proto.hpp"
@@ -102,33 +103,52 @@ void member::note_leader_contact(log_index commit) {
 void member::propose(proposals& list) {
   std::size_t arrived = 0;
   for (const auto& p : list.list) arrived += p.frame->wire_size();
-  for (auto& p : list.list) propose(p, arrived);
+  const bool may_join = ctx_.core.is_leader() && ctx_.env.level() >= key_batches_level;
+  for (std::span<proposal> rest = list.list; !rest.empty();)
+    propose(packer_.take(rest, may_join), arrived);
   ctx_.env.flush_soon();
 }
 
-void member::propose(proposal& p, std::size_t arrived_bytes) {
-  if (ctx_.commands.size() >= limits::proposals_max)
-    return ctx_.env.refuse(p.from,
-                           try_later("the leader has more commands than it can replicate",
-                                     "try again after the delay given in the response", 50));
-  if (disk_full_ && ctx_.core.is_leader())
-    return ctx_.env.refuse(
-        p.from, make_error(errc::disk_full,
-                           "the leader cannot write to its disk; the command was not applied",
-                           "free up space in the leader's data directory, or check its log for "
-                           "another cause; reads still work"));
-  if (p.from.where != origin::kind::connection && ctx_.core.is_leader() &&
+std::optional<error> member::reason_to_refuse(const put_packer::pack& pack) {
+  if (ctx_.commands.size() + pack.operations > limits::proposals_max)
+    return try_later("the leader has more commands than it can replicate",
+                     "try again after the delay given in the response", 50);
+  if (!ctx_.core.is_leader()) return std::nullopt;
+  if (disk_full_)
+    return make_error(errc::disk_full,
+                      "the leader cannot write to its disk; the command was not applied",
+                      "free up space in the leader's data directory, or check its log for "
+                      "another cause; reads still work");
+  const auto& p = pack.proposals.front();
+  if (p.from.where != origin::kind::connection &&
       ctx_.hosts.delays(p.from.peer ? p.from.peer : ctx_.core.id(), p.frame->body(),
                         ctx_.env.now_ns()))
-    return ctx_.env.refuse(p.from, try_later("this node's contact with the cluster is not steady",
-                                             "see `cluster network`", 500));
-  auto stamped =
-      injected(bug::stamped_by_proposer) ? std::nullopt : clock_.stamped(p.frame->body());
-  const auto index = ctx_.core.propose(stamped ? std::move(*stamped)
-                                               : copy_if_sparse(p.frame->body(), arrived_bytes));
-  if (!index) return refuse_proposal(p, index.error());
-  if (injected(bug::ack_before_commit)) return ctx_.env.done(p.from, {});
-  ctx_.commands.add({*index, ctx_.core.current_term(), p.from, ctx_.env.now_ns()});
+    return try_later("this node's contact with the cluster is not steady", "see `cluster network`",
+                     500);
+  return std::nullopt;
+}
+
+void member::propose(put_packer::pack pack, std::size_t arrived_bytes) {
+  if (const auto why = reason_to_refuse(pack)) {
+    for (const auto& p : pack.proposals) ctx_.env.refuse(p.from, *why);
+    return;
+  }
+  auto command = std::move(pack.joined);
+  if (command.empty()) {
+    const auto& body = pack.proposals.front().frame->body();
+    auto stamped = injected(bug::stamped_by_proposer) ? std::nullopt : clock_.stamped(body);
+    command = stamped ? std::move(*stamped) : copy_if_sparse(body, arrived_bytes);
+  }
+  const auto index = ctx_.core.propose(std::move(command));
+  const auto now = ctx_.env.now_ns();
+  for (auto& p : pack.proposals) {
+    if (!index)
+      refuse_proposal(p, index.error());
+    else if (injected(bug::ack_before_commit))
+      ctx_.env.done(p.from, {});
+    else
+      ctx_.commands.add({*index, ctx_.core.current_term(), p.from, now});
+  }
 }
 
 void member::refuse_proposal(proposal& p, raft::refusal why) {
@@ -373,14 +393,14 @@ void member::install(const snapshot& s) {
     ctx_.env.refuse(c.from, make_error(errc::leadership_lost,
                                        "leadership was lost before the outcome was known",
                                        "the command may or may not have been applied"));
-    ctx_.note(member_event::outcome_lost);
+    ctx_.note(member_event::outcome_lost, {}, c.from.operations());
   });
   ctx_.commands.settle_overtaken(s.term, [this](const auto& c) { fail_command(c); });
   ctx_.env.install(s);
 }
 
 void member::fail_command(const waiting_commands::pending_command& c) {
-  ctx_.note(member_event::refused);
+  ctx_.note(member_event::refused, {}, c.from.operations());
   ctx_.env.refuse(c.from,
                   make_error(errc::not_leader, "this node lost leadership; nothing was applied",
                              "send the command again"));
@@ -390,13 +410,12 @@ void member::dispatch_committed(raft::output& out) {
   committed batch;
   const auto now = ctx_.env.now_ns();
   snapshots_.dispatched(out.committed);
-  batch.origins.reserve(std::min(out.committed.size(), ctx_.commands.size()));
   for (const auto& e : out.committed) {
     if (e.kind == entry_kind::conf) ctx_.conf_dispatched = e.index;
     ctx_.commands.settle(
         e,
         [&](const waiting_commands::pending_command& c) {
-          ctx_.note(member_event::committed, {}, now - c.accepted_ns);
+          ctx_.note(member_event::committed, {}, now - c.accepted_ns, c.from.operations());
           batch.origins.emplace_back(e.index, c.from);
         },
         [this](const auto& c) { fail_command(c); });

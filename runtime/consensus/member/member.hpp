@@ -20,6 +20,7 @@
 #include "runtime/consensus/member/member_context.hpp"
 #include "runtime/consensus/member/membership.hpp"
 #include "runtime/consensus/member/path_handover.hpp"
+#include "runtime/consensus/member/put_packer.hpp"
 #include "runtime/consensus/member/reads.hpp"
 #include "runtime/consensus/member/snapshots.hpp"
 
@@ -91,7 +92,8 @@ class member {
  private:
   [[nodiscard]] slice copy_if_sparse(slice data, std::size_t arrived_bytes);
   void note_leader_contact(log_index commit);
-  void propose(proposal& p, std::size_t arrived_bytes);
+  [[nodiscard]] std::optional<error> reason_to_refuse(const put_packer::pack& pack);
+  void propose(put_packer::pack pack, std::size_t arrived_bytes);
   void refuse_proposal(proposal& p, raft::refusal why);
   void catch_up_ticks();
   void run_tick();
@@ -112,6 +114,7 @@ class member {
   void exit_if_beyond_repair();
 
   member_context ctx_;
+  put_packer packer_;
   read_rounds reads_;
   snapshots snapshots_;
   membership membership_;

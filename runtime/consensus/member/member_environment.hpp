@@ -25,9 +25,9 @@ namespace blixard::consensus {
 enum class member_event : std::uint8_t {
   // Commands and reads
   payload_copied,
-  committed,            // a: ns since the command was accepted here
-  refused,              // the command was definitely not applied
-  outcome_lost,         // the command may or may not have been applied
+  committed,            // a: ns since the request was accepted here, b: its operations
+  refused,              // definitely not applied; a: number of operations
+  outcome_lost,         // may or may not have been applied; a: number of operations
   reads_by_lease,       // a: number of reads
   reads_by_round,       // a: number of reads
   read_round_started,   // a: the round's context

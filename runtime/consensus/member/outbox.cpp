@@ -52,6 +52,9 @@ bool outbox::add(raft::message& m) {
                                      .target = m.to},
                                     std::span<slice>{slices_})};
   if (m.after.value() == 0 || m.after <= durable_ || injected(bug::gate_ignored)) {
+    // Every append carries the commit index, so it makes an earlier notice unnecessary.
+    if (m.type == raft::message_type::append)
+      std::erase_if(notices_, [&](const peer_frame& notice) { return notice.to == m.to; });
     (m.notice ? notices_ : ready_.frames).push_back(std::move(f));
     return true;
   }

@@ -25,7 +25,8 @@ class outbox {
   /// Releases the messages that waited for writes up to `seq`.
   void durable(persist_seq seq);
   /// Releases the messages that carry only a commit index (raft::message::notice). Call it once the
-  /// responses to the clients whose commands were committed have been sent.
+  /// committed entries are applied. By then their clients have their responses, and under load the
+  /// next append has replaced the notice.
   void release_notices();
 
   [[nodiscard]] bool empty() const noexcept { return ready_.frames.empty(); }

@@ -6,18 +6,27 @@
 #include "runtime/base/faults/injected_bugs.hpp"
 
 namespace blixard::consensus {
+namespace {
+
+std::size_t operations_of(std::span<const read_request> all) noexcept {
+  std::size_t sum = 0;
+  for (const auto& r : all) sum += r.from.operations();
+  return sum;
+}
+
+}  // namespace
 
 void read_rounds::submit(reads& list) {
   if (next_.queries.empty()) next_.queries.reserve(list.list.size());
   for (auto& r : list.list) {
-    if (waiting_ >= limits::reads_max) {
+    if (waiting_ + r.from.operations() > limits::reads_max) {
       auto e = make_error(errc::overloaded, "this node has more waiting reads than it can queue");
       e.retry_after_ms = 20;
       ctx_.env.refuse(r.from, e);
       continue;
     }
+    waiting_ += r.from.operations();
     next_.queries.push_back(std::move(r));
-    ++waiting_;
   }
 }
 
@@ -37,7 +46,7 @@ void read_rounds::begin() {
 
 /// Routes a round's reads elsewhere, because this node cannot serve them.
 void read_rounds::route(round& r) {
-  waiting_ -= r.queries.size();
+  waiting_ -= operations_of(r.queries);
   for (auto& q : r.queries) ctx_.env.route(q.from, std::move(q.query));
 }
 
@@ -49,7 +58,7 @@ void read_rounds::confirmed(const std::vector<raft::read_state>& states) {
     rounds_.erase(it);
     ctx_.note(member_event::read_round_finished, {}, s.context, s.index.value());
     ctx_.note(s.by_lease ? member_event::reads_by_lease : member_event::reads_by_round, {},
-              done.queries.size());
+              operations_of(done.queries));
     if (!done.queries.empty()) reads_.emplace_back(s.index, std::move(done.queries));
     if (!done.leases.empty()) leases_.emplace_back(s.index, std::move(done.leases));
   }
@@ -59,7 +68,7 @@ void read_rounds::confirmed(const std::vector<raft::read_state>& states) {
 void read_rounds::release() {
   while (!reads_.empty() && reads_.front().first <= ctx_.dispatched) {
     auto& [index, list] = reads_.front();
-    waiting_ -= list.size();
+    waiting_ -= operations_of(list);
     ctx_.env.read({index, std::move(list)});
     reads_.pop_front();
   }
@@ -87,7 +96,7 @@ void read_rounds::expire() {
   };
   for (auto& [context, r] : rounds_) {
     if (!std::ranges::all_of(r.queries, timed_out)) continue;
-    waiting_ -= r.queries.size();
+    waiting_ -= operations_of(r.queries);
     r.queries.clear();
   }
   std::erase_if(rounds_,

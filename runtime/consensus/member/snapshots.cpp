@@ -8,6 +8,11 @@
 #include "runtime/state/tables/machine.hpp"
 
 namespace blixard::consensus {
+namespace {
+
+constexpr std::uint64_t spare_log_max_bytes = 16 * limits::MiB;
+
+}  // namespace
 
 snapshots::snapshots(member_context& ctx, const raft::disk_state& disk)
     : ctx_(ctx),
@@ -120,8 +125,13 @@ void snapshots::shorten_log() {
 }
 
 log_index snapshots::first_to_keep(log_index taken) {
-  const auto wanted = raft::first_to_keep(taken, ctx_.status().peers, ctx_.opts.log.keep);
-  return std::min(std::max(wanted, marks_.reach(ctx_.opts.log.most_bytes)), taken.next());
+  const auto& limit = ctx_.opts.log;
+  const auto peers = ctx_.status().peers;
+  // An entry may hold hundreds of puts, so the entries that nobody needs yet are limited in bytes.
+  const auto spare =
+      std::max(raft::first_to_keep(taken, {}, limit.keep), marks_.reach(spare_log_max_bytes));
+  const auto needed = raft::first_to_keep(taken, peers, {.always = 0, .most = limit.keep.most});
+  return std::min(std::max(std::min(spare, needed), marks_.reach(limit.most_bytes)), taken.next());
 }
 
 // ---------------------------------------------------------------- transfers

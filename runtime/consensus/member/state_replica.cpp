@@ -5,6 +5,7 @@
 #include "runtime/base/faults/injected_bugs.hpp"
 #include "runtime/consensus/member/start_order.hpp"
 #include "runtime/state/core/inventory.hpp"
+#include "runtime/state/tables/key_requests.hpp"
 
 namespace blixard::consensus {
 namespace {
@@ -31,14 +32,58 @@ void state_replica::apply(committed&& batch) {
   auto& entries = batch.entries;
   if (injected(bug::reorder_applied) && entries.size() > 2)
     std::swap(entries[0].data, entries[1].data);
-  auto waiting = batch.origins.begin();
-  for (const auto& e : entries) {
+  const auto applied_before = machine_.applied_index();
+  for (auto& e : entries) {
     if (e.index <= machine_.applied_index()) continue;  // covered by a snapshot
+    const callers waiting{
+        std::ranges::equal_range(batch.origins, e.index, {}, &std::pair<log_index, origin>::first)};
+    const bool has_puts = !waiting.empty() && state::read_plain_puts(machine_.contents(), e, puts_);
+    if (has_puts && state::cannot_fail(machine_.contents(), puts_, answered_bytes_)) {
+      answer_puts(waiting, e, {});
+      answered_.push_back(std::move(e));
+      continue;
+    }
+    apply_answered_entries();
     apply_one(e);
-    while (waiting != batch.origins.end() && waiting->first < e.index) ++waiting;
-    if (waiting != batch.origins.end() && waiting->first == e.index) answer(waiting->second, e);
+    if (has_puts)
+      answer_puts(waiting, e, result_.refused_puts);
+    else
+      for (const auto& caller : waiting) answer(caller.second, e);
   }
+  if (machine_.applied_index() == applied_before && !answered_.empty())
+    listener_.new_state();
+  else
+    end_batch();
+}
+
+void state_replica::apply_answered() {
+  if (answered_.empty()) return;
+  apply_answered_entries();
   end_batch();
+}
+
+void state_replica::apply_answered_entries() {
+  for (const auto& e : answered_) apply_one(e);
+  dispose(answered_);
+  answered_bytes_ = 0;
+}
+
+void state_replica::answer_puts(callers all, const entry& e,
+                                std::span<const std::pair<std::size_t, std::string>> refused) {
+  const auto first = state::first_version(machine_.contents(), e.index);
+  outcomes_.clear();
+  for (const auto& put : puts_) outcomes_.emplace_back(put.key, "", first + outcomes_.size());
+  for (const auto& [position, answer] : refused)
+    outcomes_[position] = {.key = {}, .value = {}, .version = 0, .refusal = answer};
+  std::span<const batches::key_outcome> rest = outcomes_;
+  for (const auto& [index, to] : all) {
+    CHECK_LE(to.operations(), rest.size());
+    const auto form = to.batch_size == 0 ? batches::form::lone : batches::form::batch;
+    if (to.where != origin::kind::nobody)
+      listener_.answer_puts(
+          to, batches::encode_answer(form, {index, e.term, self_}, rest.first(to.operations())));
+    rest = rest.subspan(to.operations());
+  }
 }
 
 void state_replica::apply_one(const entry& e) {
@@ -137,6 +182,7 @@ void state_replica::report_vms(bool nodes_changed) {
 
 void state_replica::install(const snapshot& s) {
   if (loading_) return (void)queued_.emplace_back(s);
+  apply_answered();
   loading_ = true;
   listener_.load(s);
 }
@@ -158,6 +204,7 @@ void state_replica::loaded(state::machine& m) {
     if (injected(bug::skip_after_install)) batch->entries.front().data = {};
     apply(std::move(*batch));
   }
+  apply_answered();
 }
 
 // ---------------------------------------------------------------- reads
@@ -165,6 +212,9 @@ void state_replica::loaded(state::machine& m) {
 // Local Raft delivers reads after the entries that they must see, but an index from a remote leader
 // may be ahead of this state.
 void state_replica::read(const ready_reads& r) {
+  if (injected(bug::read_misses_answered_puts) && r.index <= last_answered())
+    return listener_.evaluate(r);
+  if (machine_.applied_index() < r.index) apply_answered();
   if (machine_.applied_index() < r.index)
     pending_reads_.push_back({r, ticks_ + pending_read_ticks});
   else
@@ -183,6 +233,7 @@ void state_replica::serve_pending_reads() {
 }
 
 void state_replica::tick() {
+  apply_answered();
   serve_pending_reads();
   if (start_order_->tick()) report_vms(false);
   ++ticks_;

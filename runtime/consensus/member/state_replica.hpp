@@ -5,14 +5,23 @@
 //   committed ──► entries ──► responses ──► changes: inventory, nodes, local VMs ──► applied
 //   snapshot  ──► loaded in the background; entries committed meanwhile wait for it
 //   reads     ──► evaluated now, or once the state reaches their index
+//
+// Plain puts that cannot fail are answered as soon as they are committed, because their versions
+// follow from the entry's index. They are applied later, so that the clients' next puts are being
+// synced meanwhile. Nothing can observe the delay: they are applied before any other entry, and
+// before a read that needs them. The owner calls apply_answered() before it uses the keys in any
+// other way, and otherwise soon.
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <span>
+#include <string>
 #include <utility>
 #include <variant>
 #include <vector>
 
+#include "messages/key_batches.hpp"
 #include "runtime/consensus/member/envelopes.hpp"
 #include "runtime/consensus/member/registration.hpp"
 #include "runtime/consensus/member/voter_set.hpp"
@@ -33,6 +42,8 @@ class state_replica {
     virtual void entry_applied(const entry& e) = 0;
     /// Called for an entry that a caller is waiting for.
     virtual void answer(const origin& to, const entry& e, pb::Answer& result) = 0;
+    /// The same for a caller's plain puts. `result` is an encoded pb::Answer.
+    virtual void answer_puts(const origin& to, slice result) = 0;
     virtual void refuse(const origin& to, const error& why) = 0;
     /// Called at the end of the batch, or after a snapshot has replaced the state.
     virtual void new_state() = 0;
@@ -72,6 +83,11 @@ class state_replica {
   }
 
   void apply(committed&& batch);
+  /// Returns the last entry that is answered but not yet applied, or 0 if there is none.
+  [[nodiscard]] log_index last_answered() const noexcept {
+    return answered_.empty() ? log_index{} : answered_.back().index;
+  }
+  void apply_answered();
   /// Installs a snapshot. The old state serves stale reads until the snapshot is loaded.
   void install(const snapshot& s);
   /// Swaps in the loaded state. Afterwards, `m` holds the old state.
@@ -82,8 +98,13 @@ class state_replica {
   [[nodiscard]] state::machine take_state() noexcept { return std::move(machine_); }
 
  private:
+  using callers = std::span<const std::pair<log_index, origin>>;
+
   void apply_one(const entry& e);
+  void apply_answered_entries();
   void answer(const origin& to, const entry& e);
+  void answer_puts(callers all, const entry& e,
+                   std::span<const std::pair<std::size_t, std::string>> refused);
   void report_changes();
   void report_nodes();
   void report_vms(bool nodes_changed);
@@ -97,6 +118,10 @@ class state_replica {
   consensus::registration registration_;
   const std::unique_ptr<start_order> start_order_;
   state::applied_result result_;
+  entry_batch answered_;                        // the entries that follow the applied index
+  std::uint64_t answered_bytes_ = 0;            // the most that they add to the state
+  std::vector<batches::operation> puts_;        // of the current entry
+  std::vector<batches::key_outcome> outcomes_;  // reused
   /// Batches and snapshots that arrived while a snapshot was being loaded, in order.
   std::vector<std::variant<committed, snapshot>> queued_;
   bool loading_ = false;

@@ -12,30 +12,32 @@ admission::admission(const admission_config& config) : config_(config) {
   CHECK_LE(config.retry_after_min_ms, config.retry_after_max_ms);
 }
 
-admission_result admission::admit(connection_id from, priority cls, std::uint64_t now_ns) {
+admission_result admission::admit(connection_id from, priority cls, std::uint64_t now_ns,
+                                  std::uint32_t count) {
   auto& c = state(cls);
   const auto class_max = config_.per_class_max[static_cast<std::size_t>(cls)];
-  if (c.outstanding >= class_max) return {false, retry_after(c, c.outstanding)};
+  if (c.outstanding + count > class_max) return {false, retry_after(c, c.outstanding)};
   auto& a = accounts_[from];
-  if (a.total >= config_.per_connection_max) return {false, retry_after(c, a.total)};
+  if (a.total + count > config_.per_connection_max) return {false, retry_after(c, a.total)};
   // Measure the rate only while requests are outstanding, so that idle time does not count as
   // slowness.
   if (c.outstanding == 0) c.last_release_ns = now_ns;
-  ++a.total;
-  ++a.by_class[static_cast<std::size_t>(cls)];
-  ++c.outstanding;
+  a.total += count;
+  a.by_class[static_cast<std::size_t>(cls)] += count;
+  c.outstanding += count;
   return {true, 0};
 }
 
-void admission::release(connection_id from, priority cls, std::uint64_t now_ns) noexcept {
+void admission::release(connection_id from, priority cls, std::uint64_t now_ns,
+                        std::uint32_t count) noexcept {
   const auto found = accounts_.find(from);
   if (found == accounts_.end()) return;
   auto& a = found->second;
   auto& held = a.by_class[static_cast<std::size_t>(cls)];
-  if (held == 0) return;
-  --held;
-  --a.total;
-  release_credits(state(cls), 1, now_ns);
+  if (held < count) return;
+  held -= count;
+  a.total -= count;
+  release_credits(state(cls), count, now_ns);
 }
 
 void admission::drop(connection_id from, std::uint64_t now_ns) noexcept {

@@ -40,12 +40,15 @@ class admission {
  public:
   explicit admission(const admission_config& config = {});
 
-  /// Takes one credit from the connection and one from the class, or neither.
-  [[nodiscard]] admission_result admit(connection_id from, priority cls, std::uint64_t now_ns);
+  /// Takes `count` credits from the connection and as many from the class, or none. A batch needs
+  /// one for each of its operations.
+  [[nodiscard]] admission_result admit(connection_id from, priority cls, std::uint64_t now_ns,
+                                       std::uint32_t count = 1);
 
   /// Releases the credits that `admit` took. Does nothing if the connection has been dropped,
   /// because `drop` already released them.
-  void release(connection_id from, priority cls, std::uint64_t now_ns) noexcept;
+  void release(connection_id from, priority cls, std::uint64_t now_ns,
+               std::uint32_t count = 1) noexcept;
 
   /// Releases all credits of a closed connection.
   void drop(connection_id from, std::uint64_t now_ns) noexcept;

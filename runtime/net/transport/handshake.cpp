@@ -57,6 +57,7 @@ frame_ptr encode_hello(const hello& h) {
   m.set_version(h.version);
   m.set_packs(h.packs);
   m.set_level(h.level);
+  m.set_cluster_level(h.cluster_level);
   m.set_token(h.token);
   m.set_error(static_cast<std::uint32_t>(h.refusal));
   m.set_error_message(h.refusal_message);
@@ -90,6 +91,7 @@ std::optional<hello> decode_hello(std::span<const std::byte> bytes) {
   h.version = m.version();
   h.packs = m.packs();
   h.level = m.level();
+  h.cluster_level = m.cluster_level();
   h.token = m.token();
   // An unknown code from a newer version still counts as a refusal.
   h.refusal = m.error() < errc_count ? static_cast<errc>(m.error()) : errc::internal;

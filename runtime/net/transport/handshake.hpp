@@ -36,6 +36,7 @@ struct hello {
   std::string refusal_message;
   std::string token;  // from a client: its token's secret (token.hpp)
   std::string second_address = {};
+  std::uint32_t cluster_level = 0;  // tells a client whether it may send batches
 
   friend bool operator==(const hello&, const hello&) = default;
 };

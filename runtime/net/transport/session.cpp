@@ -71,6 +71,7 @@ hello own_hello(const transport_config& c) {
   h.version = c.version;
   h.packs = true;
   h.level = limits::level;
+  h.cluster_level = c.level;
   return h;
 }
 

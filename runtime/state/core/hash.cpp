@@ -31,8 +31,20 @@ hash128 hash_of(object_kind kind, std::uint64_t number, std::string_view a, std:
   return from_xxh(XXH3_128bits_withSeed(both.data(), sizeof both, seed_of(kind, a.size())));
 }
 
+std::uint64_t hash_of_key(std::string_view key) noexcept {
+  return XXH3_64bits(key.data(), key.size());
+}
+
+// With a seed, XXH3 would derive a new secret for each value of more than 240 bytes.
+hash128 hash_of_item(std::uint64_t key_hash, std::uint64_t version,
+                     std::string_view value) noexcept {
+  const auto of_value = XXH3_128bits(value.data(), value.size());
+  const std::array<std::uint64_t, 4> all{of_value.low64, of_value.high64, key_hash, version};
+  return from_xxh(XXH3_128bits(all.data(), sizeof all));
+}
+
 std::uint8_t tag_of(std::string_view key) noexcept {
-  return static_cast<std::uint8_t>(XXH3_64bits(key.data(), key.size()) >> 56U);
+  return static_cast<std::uint8_t>(hash_of_key(key) >> 56U);
 }
 
 std::string to_hex(hash128 h) {

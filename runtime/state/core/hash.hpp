@@ -49,6 +49,11 @@ enum class object_kind : std::uint8_t {
 [[nodiscard]] hash128 hash_of(object_kind kind, std::uint64_t number, std::string_view a,
                               std::string_view b);
 
+/// Returns the hash by which a key is found. It is also a part of hash_of_item().
+[[nodiscard]] std::uint64_t hash_of_key(std::string_view key) noexcept;
+/// Hashes a key with its version and value, at less than half the cost of hash_of().
+[[nodiscard]] hash128 hash_of_item(std::uint64_t key_hash, std::uint64_t version,
+                                   std::string_view value) noexcept;
 /// Returns a one-byte hash of a key, to speed up searches. It is not part of any stored format.
 [[nodiscard]] std::uint8_t tag_of(std::string_view key) noexcept;
 

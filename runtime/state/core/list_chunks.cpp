@@ -1,54 +1,15 @@
 // See list_chunks.hpp.
 #include "runtime/state/core/list_chunks.hpp"
 
-#include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
-
 #include <utility>
 
 namespace blixard::state {
 namespace {
 
-using google::protobuf::internal::WireFormatLite;
-using google::protobuf::io::CodedOutputStream;
-
 constexpr std::size_t min_buffer_bytes = 4 * limits::KiB;  // buffer size
 constexpr std::size_t max_buffer_bytes = 64 * limits::KiB;
 
-std::uint32_t tag_of_bytes(int field) noexcept {
-  return WireFormatLite::MakeTag(field, WireFormatLite::WIRETYPE_LENGTH_DELIMITED);
-}
-
-std::uint32_t tag_of_varint(int field) noexcept {
-  return WireFormatLite::MakeTag(field, WireFormatLite::WIRETYPE_VARINT);
-}
-
 }  // namespace
-
-std::size_t size_of_bytes(int field, std::size_t size) noexcept {
-  return CodedOutputStream::VarintSize32(tag_of_bytes(field)) +
-         CodedOutputStream::VarintSize64(size) + size;
-}
-
-std::size_t size_of_varint(int field, std::uint64_t value) noexcept {
-  return CodedOutputStream::VarintSize32(tag_of_varint(field)) +
-         CodedOutputStream::VarintSize64(value);
-}
-
-std::uint8_t* write_length(int field, std::size_t size, std::uint8_t* to) noexcept {
-  to = CodedOutputStream::WriteVarint32ToArray(tag_of_bytes(field), to);
-  return CodedOutputStream::WriteVarint64ToArray(size, to);
-}
-
-std::uint8_t* write_bytes(int field, std::string_view bytes, std::uint8_t* to) noexcept {
-  return std::copy_n(reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size(),
-                     write_length(field, bytes.size(), to));
-}
-
-std::uint8_t* write_varint(int field, std::uint64_t value, std::uint8_t* to) noexcept {
-  to = CodedOutputStream::WriteVarint32ToArray(tag_of_varint(field), to);
-  return CodedOutputStream::WriteVarint64ToArray(value, to);
-}
 
 std::size_t page_size_for(std::uint32_t limit) noexcept {
   return limit == 0 ? limits::list_max_items : std::min<std::size_t>(limit, limits::list_max_items);

@@ -12,6 +12,7 @@
 #include "messages/buffer.hpp"
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "messages/wire.hpp"
 #include "runtime/state/core/listing.hpp"
 
 namespace blixard::state {
@@ -21,13 +22,11 @@ namespace blixard::state {
 inline constexpr std::size_t units_per_step = 96;
 inline constexpr std::size_t bytes_per_unit = 64;
 
-// The size and encoding of Protobuf fields. The write functions require enough space at `to`, and
-// return a pointer past the last byte written.
-[[nodiscard]] std::size_t size_of_bytes(int field, std::size_t size) noexcept;
-[[nodiscard]] std::size_t size_of_varint(int field, std::uint64_t value) noexcept;
-std::uint8_t* write_bytes(int field, std::string_view bytes, std::uint8_t* to) noexcept;
-std::uint8_t* write_length(int field, std::size_t size, std::uint8_t* to) noexcept;
-std::uint8_t* write_varint(int field, std::uint64_t value, std::uint8_t* to) noexcept;
+using wire::size_of_bytes;
+using wire::size_of_varint;
+using wire::write_bytes;
+using wire::write_length;
+using wire::write_varint;
 
 /// Appends encoded fields to a chain of buffers. Bytes that are already written never move.
 class field_writer {

@@ -6,68 +6,15 @@
 #include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "messages/wire.hpp"
 #include "runtime/state/tables/table.hpp"
 
 namespace blixard::state {
 namespace {
 
-enum wire_type : std::uint32_t { varint = 0, fixed64 = 1, bytes = 2 };
-
-constexpr std::uint32_t tag(std::uint32_t field, wire_type type) { return field << 3 | type; }
-
-/// Reads Protobuf wire elements. `ok()` is false after the first malformed one.
-class reader {
- public:
-  explicit reader(std::string_view data) noexcept : data_(data) {}
-
-  [[nodiscard]] bool ok() const noexcept { return ok_; }
-  [[nodiscard]] bool more() const noexcept { return ok_ && at_ < data_.size(); }
-
-  std::uint64_t number() noexcept {
-    const bool is_short = at_ < data_.size() && static_cast<std::uint8_t>(data_[at_]) < 0x80;
-    return is_short ? static_cast<std::uint8_t>(data_[at_++]) : long_number();
-  }
-  std::uint64_t long_number() noexcept {
-    std::uint64_t out = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-      if (at_ == data_.size()) return fail();
-      const auto b = static_cast<std::uint8_t>(data_[at_++]);
-      out |= static_cast<std::uint64_t>(b & 0x7F) << shift;
-      if (b < 0x80) return out;
-    }
-    return fail();
-  }
-  /// Reads a tag, which Protobuf requires to fit in 32 bits.
-  std::uint32_t next_tag() noexcept {
-    const auto n = number();
-    return n > UINT32_MAX ? static_cast<std::uint32_t>(fail()) : static_cast<std::uint32_t>(n);
-  }
-  std::string_view text() noexcept {
-    const auto size = number();
-    if (!ok_ || size > data_.size() - at_) {
-      fail();
-      return {};
-    }
-    const auto out = data_.substr(at_, size);
-    at_ += size;
-    return out;
-  }
-  void skip(std::size_t size) noexcept {
-    if (size > data_.size() - at_)
-      fail();
-    else
-      at_ += size;
-  }
-  std::uint64_t fail() noexcept {
-    ok_ = false;
-    return 0;
-  }
-
- private:
-  std::string_view data_;
-  std::size_t at_ = 0;
-  bool ok_ = true;
-};
+using wire::reader;
+using wire::tag;
+using enum wire::type;
 
 constexpr std::uint32_t first_operation = pb::Command::kKvPutFieldNumber;
 constexpr int fields_max = 16;  // a command has at most seven; this bounds the parsing time
@@ -143,21 +90,6 @@ std::optional<kv_put_view> view_kv_put(const slice& command) {
   return out;
 }
 
-std::optional<kv_get_view> view_kv_get(const slice& query) noexcept {
-  kv_get_view out;
-  reader r{query.text()};
-  auto t = r.next_tag();
-  if (t == tag(pb::Query::kStaleFieldNumber, varint)) {
-    out.is_stale = r.number() != 0;
-    t = r.next_tag();
-  }
-  if (t != tag(pb::Query::kKvGetFieldNumber, bytes)) return std::nullopt;
-  reader get{r.text()};
-  if (get.next_tag() != tag(pb::KvGet::kKeyFieldNumber, bytes)) return std::nullopt;
-  out.key = get.text();
-  return r.ok() && get.ok() && !r.more() && !get.more() ? std::optional{out} : std::nullopt;
-}
-
 // If a command has several operations, Protobuf uses the last one, so each must be allowed.
 errc check_client_command(frame_kind kind, const slice& command, std::uint32_t level) noexcept {
   reader r{command.text()};
@@ -216,14 +148,14 @@ subject subject_of(frame_kind kind, const slice& body) noexcept {
   }
   if (!r.ok() || operations > 1) return subject::unreadable;
   if (reads) {
-    if (operation == q::kKvGetFieldNumber || operation == q::kKvListFieldNumber)
+    if (operation >= q::kKvGetFieldNumber && operation <= q::kKvGetsFieldNumber)
       return subject::key_read;
     if (operation == q::kSignInFieldNumber) return subject::sign_in;
     if (operation == q::kLocalSessionOpenFieldNumber || operation == q::kSignOutFieldNumber)
       return subject::session;
     return operation == q::kHostCertificateFieldNumber ? subject::invitation : subject::other;
   }
-  if (operation >= c::kKvPutFieldNumber && operation <= c::kKvDeleteFieldNumber)
+  if (operation >= c::kKvPutFieldNumber && operation <= c::kKvPutsFieldNumber)
     return subject::key_write;
   const bool grants = operation == c::kAccessSetFieldNumber ||
                       operation == c::kTokenCreateFieldNumber || operation == c::kSsoSetFieldNumber;

@@ -1,9 +1,9 @@
 // Reads commands directly from their encoded bytes, without building a Protobuf object.
 //
-// `view_kv_put` decodes a kv_put, the hottest command, into views of the entry's bytes. It returns
-// nullopt for anything unusual: another operation, unknown or repeated fields, or text that
-// Protobuf would have to validate. The caller then parses the command with Protobuf. Both ways give
-// the same result. `view_kv_get` does the same for the hottest query.
+// `view_kv_put` decodes a kv_put that has a condition or a sequence into views of the entry's
+// bytes; messages/key_batches.hpp reads the plain ones. It returns nullopt for anything unusual:
+// another operation, unknown or repeated fields, or text that Protobuf would have to validate. The
+// caller then parses the command with Protobuf. Both ways give the same result.
 //
 // The other functions classify a request by its outermost tags, to decide who may send it.
 #pragma once
@@ -28,13 +28,6 @@ struct kv_put_view {
 };
 
 [[nodiscard]] std::optional<kv_put_view> view_kv_put(const slice& command);
-
-struct kv_get_view {
-  std::string_view key;
-  bool is_stale = false;
-};
-
-[[nodiscard]] std::optional<kv_get_view> view_kv_get(const slice& query) noexcept;
 
 /// Checks whether a client may send this command in a frame of that kind (command or planned).
 /// Returns ok, or:

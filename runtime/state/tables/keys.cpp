@@ -1,12 +1,15 @@
 // See keys.hpp.
 #include "runtime/state/tables/keys.hpp"
 
+#include <array>
 #include <cstring>
 #include <new>
 
 #include "messages/byte_limits.hpp"
 #include "runtime/state/core/list_chunks.hpp"
 #include "runtime/state/core/text.hpp"
+#include "runtime/state/tables/key_index.hpp"
+#include "runtime/state/tables/key_requests.hpp"
 #include "runtime/state/tables/required_permissions.hpp"
 #include "runtime/state/tables/tables.hpp"
 
@@ -16,40 +19,64 @@ namespace {
 /// Below this size, copying a value is cheaper than keeping the entry's buffer alive.
 constexpr std::size_t share_min_bytes = limits::medium_buffer_bytes;
 
+/// malloc() rounds sizes up to this, so a value may as well have the rest.
+constexpr std::size_t allocation_step_bytes = 16;
+/// How many operations ahead an item is prefetched.
+constexpr std::size_t prefetch_distance = 8;
+
 /// A value is shared if it is large and fills at least half of the buffer that it would keep alive.
-bool worth_sharing(const slice& value) noexcept {
-  return value.size() >= share_min_bytes && value.owner() &&
-         value.size() * 2 >= value.owner()->capacity();
+bool worth_sharing(const key_write& w) noexcept {
+  return w.value.size() >= share_min_bytes && w.source.owner() &&
+         w.value.size() * 2 >= w.source.owner()->capacity();
+}
+
+hash128 hash_in_digest(const hashed_key& key, std::string_view value, std::uint64_t version,
+                       bool is_hashed_once) {
+  return is_hashed_once ? hash_of_item(key.hash, version, value)
+                        : hash_of(object_kind::kv, version, key.text, value);
 }
 
 }  // namespace
-
-kv_item::kv_item(std::string_view key, const slice& value, std::uint64_t version, hash128 hash,
-                 bool shares)
-    : value_size_(static_cast<std::uint32_t>(value.size())),
-      version_(version),
-      hash_(hash),
-      key_size_(static_cast<std::uint32_t>(key.size())),
-      shares_(shares) {
-  auto* to = reinterpret_cast<char*>(this + 1);
-  if (shares) {
-    new (to) slice{value};
-    to += sizeof(slice);
-  }
-  std::memcpy(to, key.data(), key.size());
-  if (!shares && !value.empty()) std::memcpy(to + key.size(), value.data(), value.size());
-}
 
 kv_item::~kv_item() {
   if (shares_) shared().~slice();
 }
 
-ref<const kv_item> kv_item::make(std::string_view key, const slice& value, std::uint64_t version,
-                                 hash128 hash) {
-  const bool shares = worth_sharing(value);
-  void* memory =
-      ::operator new(sizeof(kv_item) + key.size() + (shares ? sizeof(slice) : value.size()));
-  return ref<const kv_item>::adopt(new (memory) kv_item(key, value, version, hash, shares));
+ref<const kv_item> kv_item::make(std::string_view key, const key_write& write, hash128 hash,
+                                 std::uint64_t copies) {
+  const bool shares = worth_sharing(write);
+  const auto fixed = sizeof(kv_item) + key.size();
+  // glibc keeps 8 bytes of each block for itself.
+  const auto size = shares ? fixed + sizeof(slice)
+                           : ((fixed + write.value.size() + 7) | (allocation_step_bytes - 1)) - 7;
+  auto* const item = new (::operator new(size)) kv_item;
+  item->copies_ = copies;
+  item->key_size_ = static_cast<std::uint16_t>(key.size());
+  item->shares_ = shares;
+  auto* to = reinterpret_cast<char*>(item + 1);
+  if (shares) {
+    const auto offset = static_cast<std::size_t>(write.value.data() - write.source.text().data());
+    new (to) slice{write.source.sub(offset, write.value.size())};
+    to += sizeof(slice);
+  } else {
+    item->value_space_ = static_cast<std::uint32_t>(size - fixed);
+  }
+  std::ranges::copy(key, to);
+  item->set(write, hash);
+  return ref<const kv_item>::adopt(item);
+}
+
+bool kv_item::fits(std::size_t value_size) const noexcept {
+  return !shares_ && value_size <= value_space_ &&
+         value_space_ - value_size <= sizeof(kv_item) + value_size;
+}
+
+void kv_item::set(const key_write& write, hash128 hash) noexcept {
+  value_size_ = static_cast<std::uint32_t>(write.value.size());
+  version_ = write.version;
+  hash_ = hash;
+  is_hashed_once_ = write.is_hashed_once;
+  if (!shares_) std::ranges::copy(write.value, reinterpret_cast<char*>(this + 1) + key_size_);
 }
 
 void kv_item::release() const noexcept {
@@ -59,27 +86,60 @@ void kv_item::release() const noexcept {
   ::operator delete(self);
 }
 
-// The leaf and the old item are prefetched while the new item is hashed and allocated.
-void key_table::put(std::string_view key, const slice& value, std::uint64_t version) {
-  const auto where = tree_.descend(key);
-  const hash128 hash = hash_of(object_kind::kv, version, key, value.text());
-  tree_.prefetch_match(where);
-  auto item = kv_item::make(key, value, version, hash);
+key_table::key_table() : index_(std::make_unique<key_index>()) {}
+key_table::~key_table() = default;
+
+const kv_item* key_table::find(const hashed_key& key) const {
+  if (const auto* item = index_->find(key)) return item;
+  const auto* found = tree_.find(key.text);
+  if (found == nullptr) return nullptr;
+  index_->add(key.hash, found->get(), size());
+  return found->get();
+}
+
+void key_table::put(const hashed_key& key, const key_write& write) {
+  const auto hash = hash_in_digest(key, write.value, write.version, write.is_hashed_once);
   sum_ += hash;
-  bytes_ += item->stored_bytes();
+  bytes_ += kv_item::stored_bytes(key.text.size(), write.value.size());
+  const auto* known = index_->find(key);
+  if (known != nullptr && known->copies_ == copies_ && known->fits(write.value.size())) {
+    sum_ -= known->hash_;
+    bytes_ -= known->stored_bytes();
+    return const_cast<kv_item*>(known)->set(write, hash);
+  }
+  // The old item is prefetched while the new one is allocated.
+  const auto where = tree_.descend(key.text);
+  tree_.prefetch_match(where);
+  auto item = kv_item::make(key.text, write, hash, copies_);
+  if (known != nullptr) index_->remove(key.hash, known);
+  index_->add(key.hash, item.get(), size());
   ref<const kv_item> old;
-  // A value of the same size is not overwritten in place: with many keys, that makes a put slower.
   if (tree_.put_at(where, std::move(item), &old)) return;
-  sum_ -= old->hash();
+  sum_ -= old->hash_;
   bytes_ -= old->stored_bytes();
 }
 
-bool key_table::erase(std::string_view key) {
+bool key_table::erase(const hashed_key& key) {
   ref<const kv_item> old;
-  if (!tree_.erase(key, &old)) return false;
-  sum_ -= old->hash();
+  if (!tree_.erase(key.text, &old)) return false;
+  index_->remove(key.hash, old.get());
+  sum_ -= old->hash_;
   bytes_ -= old->stored_bytes();
   return true;
+}
+
+template <class F>
+void key_table::for_each_key(std::span<const batches::operation> all, const F& f) const {
+  std::array<std::uint64_t, batches::operations_max> hashes;
+  CHECK_LE(all.size(), hashes.size());
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    hashes[i] = hash_of_key(all[i].key);
+    index_->fetch_bucket(hashes[i]);
+  }
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    if (i + prefetch_distance < all.size()) index_->fetch_item(hashes[i + prefetch_distance]);
+    f(i, hashed_key{all[i].key, hashes[i]});
+  }
 }
 
 // ---------------------------------------------------------------- table interface
@@ -93,6 +153,7 @@ void key_copy::write(record_writer& out) const {
     kv.mutable_key()->assign(i->key());
     kv.mutable_value()->assign(i->value());
     kv.set_version(i->version());
+    record.set_is_hashed_once(i->is_hashed_once());
     return out.add(record);
   });
 }
@@ -100,15 +161,16 @@ void key_copy::write(record_writer& out) const {
 restored key_table::restore(const pb::SnapshotRecord& record) {
   if (!record.has_kv()) return restored::other_table;
   const auto& kv = record.kv();
-  if (find(kv.key()) != nullptr) return restored::contradicts;
-  put(kv.key(), slice::copy_of(kv.value()), kv.version());
+  const hashed_key key{kv.key()};
+  if (key.text.size() > limits::key_max_bytes || find(key) != nullptr) return restored::contradicts;
+  put(key, {kv.value(), {}, kv.version(), record.is_hashed_once()});
   return restored::yes;
 }
 
 hash128 key_table::sum_from_scratch() const {
   hash128 out;
   tree_.for_each([&](const ref<const kv_item>& i) {
-    out += hash_of(object_kind::kv, i->version(), i->key(), i->value());
+    out += hash_in_digest(hashed_key{i->key()}, i->value(), i->version(), i->is_hashed_once());
   });
   return out;
 }
@@ -150,28 +212,58 @@ class key_commands : command_context {
  public:
   explicit key_commands(const command_context& w) : command_context(w) {}
 
+  void put_all(std::span<const batches::operation> puts, const slice& source, applied_result& out);
   void put(const kv_put_view& put, pb::Answer& answer, changes& changed);
   void cas(const pb::KvCas& cas, pb::Answer& answer, changes& changed);
   void remove(const pb::KvDelete& del, pb::Answer& answer, changes& changed);
 
  private:
-  [[nodiscard]] bool has_capacity(std::string_view key, std::size_t value,
-                                  pb::Answer& answer) const;
+  /// Stores a valid key and value as the entry's put at `position`, or else refuses them.
+  bool store(const hashed_key& key, std::string_view value, const slice& source,
+             std::size_t position, pb::Answer& refusal);
+
+  const std::uint64_t first_version_ = first_version(tables, applied);
+  const bool is_hashed_once_ = level() >= key_batches_level;
+  const std::uint64_t other_bytes_ = tables.stored_bytes() - kv.stored_bytes();
 };
 
-/// A write that is no larger than the value it replaces is always allowed.
-bool key_commands::has_capacity(std::string_view key, std::size_t value, pb::Answer& answer) const {
-  const auto bytes = kv_item::stored_bytes(key.size(), value);
-  if (tables.stored_bytes() + bytes <= limits::state_max_bytes) return true;  // avoids a lookup
-  const kv_item* old = kv.find(key);
-  const auto had = old == nullptr ? 0 : old->stored_bytes();
-  return bytes <= had || tables.has_capacity(bytes - had, answer);
+// A write that is no larger than the value it replaces is always allowed.
+bool key_commands::store(const hashed_key& key, std::string_view value, const slice& source,
+                         std::size_t position, pb::Answer& refusal) {
+  const auto bytes = kv_item::stored_bytes(key.text.size(), value.size());
+  if (other_bytes_ + kv.stored_bytes() + bytes > limits::state_max_bytes) {
+    const kv_item* old = kv.find(key);
+    const auto had = old == nullptr ? 0 : old->stored_bytes();
+    if (bytes > had && !tables.has_capacity(bytes - had, refusal)) return false;
+  }
+  kv.put(key, {value, source, first_version_ + position, is_hashed_once_});
+  return true;
+}
+
+void key_commands::put_all(std::span<const batches::operation> puts, const slice& source,
+                           applied_result& out) {
+  auto& answer = *out.answer;
+  kv.for_each_key(puts, [&](std::size_t i, const hashed_key& key) {
+    const auto value = puts[i].value;
+    if (key_is_valid(key.text, answer) && value_is_valid(value.size(), answer) &&
+        store(key, value, source, i, answer))
+      return;
+    out.refused_puts.emplace_back(i, answer.SerializeAsString());
+    if (i + 1 == puts.size()) return;
+    answer.clear_error();
+    answer.clear_message();
+    answer.clear_hint();
+  });
+  out.changed.kv = out.refused_puts.size() < puts.size();
+  if (answer.error() == 0)
+    answer_with_version(puts.back().key, first_version_ + puts.size() - 1, answer);
 }
 
 void key_commands::put(const kv_put_view& put, pb::Answer& answer, changes& changed) {
   if (!key_is_valid(put.key, answer) || !value_is_valid(put.value.size(), answer)) return;
+  const hashed_key key{put.key};
   if (put.if_version_set) {
-    const kv_item* item = kv.find(put.key);
+    const kv_item* item = kv.find(key);
     const std::uint64_t now = item == nullptr ? 0 : item->version();
     if (now != put.if_version) {
       const std::string is = now == 0 ? " does not exist" : " has version " + std::to_string(now);
@@ -180,32 +272,38 @@ void key_commands::put(const kv_put_view& put, pb::Answer& answer, changes& chan
                     "read the key again and decide with its new version");
     }
   }
-  if (!has_capacity(put.key, put.value.size(), answer)) return;
-  kv.put(put.key, put.value, applied.value());
+  if (!store(key, put.value.text(), put.value, 0, answer)) return;
   changed.kv = true;
-  answer_with_version(put.key, applied.value(), answer);
+  answer_with_version(put.key, first_version_, answer);
 }
 
 void key_commands::cas(const pb::KvCas& cas, pb::Answer& answer, changes& changed) {
   if (!key_is_valid(cas.key(), answer) || !value_is_valid(cas.value().size(), answer)) return;
-  const kv_item* item = kv.find(cas.key());
+  const hashed_key key{cas.key()};
+  const kv_item* item = kv.find(key);
   if (item == nullptr) return no_such_key(cas.key(), answer);
   if (item->value() != cas.expected())
     return refuse(answer, errc::conflict,
                   "key " + quote(cas.key()) + " has another value, written at version " +
                       std::to_string(item->version()),
                   "read the key again and decide with its new value");
-  if (!has_capacity(cas.key(), cas.value().size(), answer)) return;
-  kv.put(cas.key(), slice::copy_of(cas.value()), applied.value());
+  if (!store(key, cas.value(), {}, 0, answer)) return;
   changed.kv = true;
-  answer_with_version(cas.key(), applied.value(), answer);
+  answer_with_version(cas.key(), first_version_, answer);
 }
 
 void key_commands::remove(const pb::KvDelete& del, pb::Answer& answer, changes& changed) {
   if (!key_is_valid(del.key(), answer)) return;
-  if (!kv.erase(del.key())) return no_such_key(del.key(), answer);
+  if (!kv.erase(hashed_key{del.key()})) return no_such_key(del.key(), answer);
   changed.kv = true;
   answer.mutable_done();
+}
+
+/// Answers a batch that batches::read() does not accept.
+void refuse_batch(pb::Answer& answer) {
+  refuse(answer, errc::invalid_argument,
+         "a batch must have between 1 and " + std::to_string(batches::operations_max) +
+             " operations, no conditions, and no other fields");
 }
 
 // ---------------------------------------------------------------- queries
@@ -224,9 +322,8 @@ std::uint8_t* write_item(const kv_item& item, std::uint8_t* to) noexcept {
 }
 
 void get(const machine::tables& tables, const pb::KvGet& q, pb::Answer& out) {
-  const kv_item* const item = tables.kv.find(q.key());
-  if (item == nullptr)
-    return refuse(out, errc::not_found, "key " + quote(q.key()) + " does not exist");
+  const kv_item* const item = tables.kv.find(hashed_key{q.key()});
+  if (item == nullptr) return no_such_key(q.key(), out);
   answer_with_version(item->key(), item->version(), out);
   out.mutable_kv()->mutable_value()->assign(item->value());
 }
@@ -303,18 +400,56 @@ class key_names final : public name_listing {
 
 }  // namespace
 
-slice encode_answer(const kv_item& item, log_index index, term current, node_id node) {
-  using answer = pb::Answer;
-  constexpr std::size_t head_max_bytes = 40;  // three numbers, and the item's tag and length
-  auto memory = buffer::make_pooled(head_max_bytes + item.stored_bytes());
-  const auto* const begin = memory->data();
-  auto* to = reinterpret_cast<std::uint8_t*>(memory->data());
-  to = write_varint(answer::kIndexFieldNumber, index.value(), to);
-  to = write_varint(answer::kTermFieldNumber, current.value(), to);
-  to = write_varint(answer::kNodeFieldNumber, node.value(), to);
-  to = write_length(answer::kKvFieldNumber, size_of_item(item), to);
-  const auto size = reinterpret_cast<std::byte*>(write_item(item, to)) - begin;
-  return {std::move(memory), begin, static_cast<std::size_t>(size)};
+bool read_plain_puts(const machine::tables& t, const entry& e,
+                     std::vector<batches::operation>& out) {
+  out.clear();
+  if (e.kind != entry_kind::normal) return false;
+  const auto form = batches::read(frame_kind::command, e.data.text(), out);
+  return form == batches::form::lone ||
+         (form == batches::form::batch && t.level() >= key_batches_level);
+}
+
+std::uint64_t first_version(const machine::tables& t, log_index index) noexcept {
+  return index.value() * (t.level() >= key_batches_level ? batches::operations_max : 1);
+}
+
+bool cannot_fail(const machine::tables& t, std::span<const batches::operation> puts,
+                 std::uint64_t& added_bytes) noexcept {
+  auto bytes = added_bytes;
+  for (const auto& put : puts) {
+    if (put.key.empty() || put.key.size() > limits::key_max_bytes ||
+        put.value.size() > limits::value_max_bytes)
+      return false;
+    bytes += kv_item::stored_bytes(put.key.size(), put.value.size());
+  }
+  if (t.stored_bytes() + bytes > limits::state_max_bytes) return false;
+  added_bytes = bytes;
+  return true;
+}
+
+void get_keys(const machine::tables& t, std::span<const batches::operation> gets, found_keys& out) {
+  out.outcomes.clear();
+  out.refusals.clear();
+  out.bytes = 0;
+  t.kv.for_each_key(gets, [&](std::size_t i, const hashed_key& key) {
+    auto& outcome = out.outcomes.emplace_back();
+    const auto* item = t.kv.find(key);
+    if (item == nullptr) {
+      pb::Answer refusal;
+      no_such_key(key.text, refusal);
+      outcome.refusal = out.refusals.emplace_back(refusal.SerializeAsString());
+      out.bytes += outcome.refusal.size();
+    } else if (i == 0 || out.bytes + item->stored_bytes() <= gets_answer_max_bytes) {
+      outcome = {
+          .key = key.text, .value = item->value(), .version = item->version(), .refusal = {}};
+      out.bytes += item->stored_bytes();
+    }
+  });
+}
+
+void put_keys(const command_context& w, std::span<const batches::operation> puts,
+              const slice& source, applied_result& out) {
+  key_commands{w}.put_all(puts, source, out);
 }
 
 void put_key(const command_context& w, const kv_put_view& put, applied_result& out) {
@@ -334,6 +469,11 @@ std::vector<const rule_set*> key_table::rule_sets() {
                                p.if_version_set(), p.if_version()},
                               out);
                     }},
+                   {c::kKvPutsFieldNumber, key_batches_level, proposer::client, size_check::asked,
+                    replica_effect::none, data_flow::none, needs::checked_by_authenticator,
+                    [](const command_context&, const c&, applied_result& out) {
+                      refuse_batch(*out.answer);
+                    }},
                    {c::kKvCasFieldNumber, 0, proposer::client, size_check::asked,
                     replica_effect::none, data_flow::none, needs::checked_by_authenticator,
                     [](const command_context& w, const c& command, applied_result& out) {
@@ -347,17 +487,21 @@ std::vector<const rule_set*> key_table::rule_sets() {
       .queries = {{.field = q::kKvGetFieldNumber,
                    .needs = needs::checked_by_authenticator,
                    .answer = reply<&q::kv_get, get>},
+                  {.field = q::kKvGetsFieldNumber,
+                   .needs = needs::checked_by_authenticator,
+                   .answer = [](const machine::tables&, const q&,
+                                pb::Answer& out) { refuse_batch(out); }},
                   {.field = q::kKvListFieldNumber,
                    .needs = needs::checked_by_authenticator,
                    .list = [](const machine::tables& t, const q& query,
                               const list_options&) -> std::unique_ptr<listing> {
-                     return std::make_unique<kv_listing>(t.kv.items(), query.kv_list());
+                     return std::make_unique<kv_listing>(t.kv.frozen().items, query.kv_list());
                    }}},
       .names = {{pb::Complete::KEYS,
                  [](const machine::tables& t, const std::string& prefix,
                     const permissions& caller) -> std::unique_ptr<listing> {
                    if (!caller.sees(everywhere)) return std::make_unique<name_listing>(prefix);
-                   return std::make_unique<key_names>(t.kv.items(), prefix);
+                   return std::make_unique<key_names>(t.kv.frozen().items, prefix);
                  }}}};
   return {&keys};
 }

@@ -72,6 +72,9 @@ struct applied_result {
   std::unique_ptr<pb::Answer> answer;  // never null; index and term are the entry's
   changes changed;
   bool duplicate = false;  // a repeated (client, seq); `answer` is the remembered one
+  /// For an entry of plain puts, the position and encoded answer of each one that was refused.
+  /// `answer` is that of the last put.
+  std::vector<std::pair<std::size_t, std::string>> refused_puts;
 };
 
 /// Receives the next chunk of a snapshot. Returning false stops the writing.

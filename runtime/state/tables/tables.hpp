@@ -40,6 +40,7 @@ struct machine::tables {
   std::vector<pb::Event> pending_events;  // events of the entry being applied (events.hpp)
   pb::Event pending_changes;  // only `changes`, for the command's event (setting_changes.hpp)
   pb::Command scratch;        // reused for every command, to avoid allocations
+  std::vector<batches::operation> plain_puts;  // likewise
 
   // --- machine.cpp
   void apply(const entry& e, applied_result& out);
@@ -128,7 +129,9 @@ void reply_filtered(const machine::tables& t, const pb::Query& query, pb::Answer
   What(t, (query.*Part)(), t.permissions_of(query.who()), out);
 }
 
-/// The fast path for a put, which reads the entry's bytes directly.
+/// The fast paths for puts, which read the entry's bytes directly. `source` contains the `puts`.
+void put_keys(const command_context& w, std::span<const batches::operation> puts,
+              const slice& source, applied_result& out);
 void put_key(const command_context& w, const kv_put_view& put, applied_result& out);
 /// See machine::former_nodes_may_run.
 [[nodiscard]] bool may_former_nodes_run(const machine::tables& t);

@@ -67,6 +67,8 @@ link_lanes& driver::lane(node_id to, bool bulk) {
 
 void driver::tick() {
   if (++ticks_ % 10 == 0) state_->tick();
+  state_->apply_answered();
+  propose_gathered();
   if (ticks_ % 100 == 0) probe_drive();
   finish_sync();
   member_->tick();
@@ -121,14 +123,38 @@ void driver::request(const client_request& r) {
     member_->submit(all);
     return flush();
   }
+  if (std::vector<batches::operation> puts;
+      batches::read(frame_kind::command, r.body.text(), puts) == batches::form::lone)
+    return gather_put(r, puts.front());
   auto command = has(mutant::retry_without_session) ? without_session(r.body) : r.body;
   // Some officials have no caller, like the clients of a node that runs 0.10.0 without TLS.
   if (command.text().find(official) == std::string_view::npos)
     command = signed_by_this_node(command);
-  consensus::proposals all;
-  all.list.push_back({origin_of(r), frame::make({.kind = frame_kind::command}, command)});
-  member_->propose(all);
+  gathered_.list.push_back({origin_of(r), frame::make({.kind = frame_kind::command}, command)});
+  propose_gathered();
   flush();
+}
+
+/// A plain put usually waits for others, so that the leader packs them. Some come as a client's
+/// batch, behind a put of the same key whose value no read may ever return.
+void driver::gather_put(const client_request& r, batches::operation put) {
+  auto command = r.body;
+  if (level() >= key_batches_level && world_.chance().one_in(3)) {
+    pb::KvPut hidden;
+    hidden.set_key(std::string{put.key});
+    hidden.set_value(std::to_string(UINT32_MAX));
+    const auto encoded = hidden.SerializeAsString();
+    command =
+        batches::encode(frame_kind::command, std::array{batches::operation{encoded, {}, {}}, put});
+  }
+  gathered_.list.push_back({origin_of(r), frame::make({.kind = frame_kind::command}, command)});
+  if (!world_.chance().one_in(4)) return;
+  propose_gathered();
+  flush();
+}
+
+void driver::propose_gathered() {
+  if (auto all = std::exchange(gathered_, {}); !all.list.empty()) member_->propose(all);
 }
 
 void driver::on_turn(turn what) {

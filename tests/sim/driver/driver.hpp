@@ -126,6 +126,8 @@ class driver final : private consensus::member_environment,
   [[nodiscard]] bool is_leader() const noexcept { return core().is_leader(); }
   void flush();
   void post(node_id to, bool bulk, frame_ptr f);
+  void gather_put(const client_request& r, batches::operation put);
+  void propose_gathered();
   void answer(const consensus::origin& to, reply_kind kind,
               std::shared_ptr<const pb::Answer> answer = nullptr, bool is_known = false);
   void propose_own(const slice& command) { propose_unchanged(signed_by_this_node(command)); }
@@ -185,6 +187,7 @@ class driver final : private consensus::member_environment,
   // consensus::replica::listener, driver_state.cpp
   void entry_applied(const entry& e) override;
   void answer(const consensus::origin& to, const entry& e, pb::Answer& result) override;
+  void answer_puts(const consensus::origin& to, slice result) override;
   void new_state() override {}
   void on_inventory_changed() override {}
   void on_nodes_changed(std::vector<state::leaseholder>&& holders,
@@ -295,6 +298,7 @@ class driver final : private consensus::member_environment,
   std::uint64_t synced_ns_ = 0;
   std::vector<state_mail> state_mail_;
   std::optional<snapshot> loading_;
+  consensus::proposals gathered_;  // commands that will reach the member together
   bool machine_woken_ = false;
 
   struct link {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/consensus/controllers/place_command.hpp"
 #include "runtime/consensus/member/startup.hpp"
@@ -63,6 +64,7 @@ void driver::run_machine() {
   machine_woken_ = false;
   for (auto mails = std::exchange(state_mail_, {}); auto& mail : mails)
     std::visit([this](auto& what) { on_state(what); }, mail);
+  if (state_->last_answered() && world_.chance().one_in(3)) state_->apply_answered();
 }
 
 void driver::on_state(const conf_state& conf) {
@@ -108,6 +110,14 @@ void driver::entry_applied(const entry& e) {
 
 void driver::answer(const consensus::origin& to, const entry&, pb::Answer& result) {
   answer(to, reply_kind::answered, std::make_shared<const pb::Answer>(result));
+}
+
+void driver::answer_puts(const consensus::origin& to, slice result) {
+  pb::Answer a;
+  if (!parse(a, result) || a.kv_answers().answers_size() != to.batch_size)
+    throw failure("answers", "the answer does not match the batch");
+  const auto& last = to.batch_size == 0 ? a : *a.kv_answers().answers().rbegin();
+  answer(to, reply_kind::answered, std::make_shared<const pb::Answer>(last));
 }
 
 void driver::on_nodes_changed(std::vector<state::leaseholder>&& holders,

@@ -99,6 +99,7 @@ void fake_node::read_from(int key, peer& p) {
     pb::Hello mine;
     mine.set_role(pb::Hello::PEER);
     mine.set_node_id(id_);
+    mine.set_cluster_level(cluster_level);
     if (!refuse_with.empty()) {
       mine.set_error(21);
       mine.set_error_message(refuse_with);

@@ -47,6 +47,7 @@ class fake_node {
   /// The leader that answers name as having served the request; 0 means that the request was not
   /// forwarded.
   std::uint64_t leader = 0;
+  std::uint32_t cluster_level = 0;  // for the hello
   std::uint64_t connections_seen = 0;
   /// The number of those connections that the client has closed.
   std::uint64_t connections_ended = 0;

@@ -78,8 +78,8 @@ class fixture {
   applied_result apply_bytes(std::string_view bytes, entry_kind kind = entry_kind::normal) {
     pb::Command c;
     if (kind != entry_kind::normal || bytes.empty() || sm.inventory()->level < callers_level ||
-        !c.ParseFromString(std::string{bytes}) || c.has_kv_put() || c.has_kv_cas() ||
-        c.has_kv_delete())
+        !c.ParseFromString(std::string{bytes}) || c.has_kv_put() || c.has_kv_puts() ||
+        c.has_kv_cas() || c.has_kv_delete())
       return apply_as_is(bytes, kind);
     return apply_as_is(with_caller(sm, c).SerializeAsString());
   }

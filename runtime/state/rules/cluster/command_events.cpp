@@ -365,6 +365,7 @@ command_summary any_command_summary(const machine::tables& t, const cmd& c) {
 bool produces_event(const pb::Command& c, bool was_denied) noexcept {
   switch (c.op_case()) {
     case cmd::kKvPut:
+    case cmd::kKvPuts:
     case cmd::kKvCas:
     case cmd::kKvDelete:
       return false;

@@ -19,6 +19,7 @@ struct recording_listener final : state_replica::listener {
 
   void entry_applied(const entry&) override {}
   void answer(const origin&, const entry&, pb::Answer&) override {}
+  void answer_puts(const origin&, slice) override {}
   void refuse(const origin&, const error&) override {}
   void new_state() override {}
   void on_inventory_changed() override {}

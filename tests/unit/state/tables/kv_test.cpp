@@ -29,7 +29,7 @@ pb::Query list_of(std::string prefix, std::uint32_t limit = 0) {
   return q;
 }
 
-TEST(kv, a_put_is_read_back_with_the_log_index_as_its_version) {
+TEST(kv, a_put_is_read_back_with_its_version) {
   fixture f;
   f.put("other", "x");
   const auto put = f.put("k", "v1");
@@ -225,45 +225,6 @@ TEST(put_view, leaves_everything_unusual_to_protobuf) {
   for (const auto& row : rows) EXPECT_FALSE(view_kv_put(slice::copy_of(row.bytes))) << row.what;
 }
 
-TEST(get_view, agrees_with_protobuf_or_declines_after_any_flipped_bit) {
-  pb::Query q;
-  q.set_stale(true);
-  q.mutable_kv_get()->set_key(std::string(200, 'k'));
-  const auto good = q.SerializeAsString();
-  EXPECT_FALSE(view_kv_get(slice::copy_of(good + good)));
-  for (std::size_t size = 0; size <= good.size(); ++size)
-    EXPECT_EQ(view_kv_get(slice::copy_of(good.substr(0, size))).has_value(), size == good.size());
-  for (std::size_t bit = 0; bit < 8 * good.size(); ++bit) {
-    auto bad = good;
-    bad[bit / 8] = static_cast<char>(bad[bit / 8] ^ (1 << bit % 8));
-    const auto bytes = slice::copy_of(bad);
-    const auto view = view_kv_get(bytes);
-    if (!view) continue;
-    ASSERT_TRUE(q.ParseFromString(bad) && q.has_kv_get() && !q.has_who()) << bit;
-    EXPECT_EQ(q.kv_get().key(), view->key);
-    EXPECT_EQ(q.stale(), view->is_stale);
-  }
-}
-
-TEST(get_view, its_answer_is_that_of_protobuf) {
-  constexpr auto most = UINT64_MAX;
-  for (const std::size_t size : {0, 1, 127, 128, 20'000}) {
-    const std::string value(size, 'v');
-    pb::Answer expected;
-    expected.set_index(most);
-    expected.set_term(most);
-    expected.set_node(most);
-    expected.mutable_kv()->set_key("k");
-    expected.mutable_kv()->set_value(value);
-    expected.mutable_kv()->set_version(most);
-    const auto bytes = encode_answer(*kv_item::make("k", slice::copy_of(value), most),
-                                     log_index{most}, term{most}, node_id{most});
-    pb::Answer got;
-    ASSERT_TRUE(got.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));
-    EXPECT_EQ(got.SerializeAsString(), expected.SerializeAsString());
-  }
-}
-
 TEST(kv, a_reused_result_keeps_nothing_of_the_previous_entry) {
   fixture reusing;
   fixture fresh;
@@ -354,17 +315,18 @@ TEST(put_view, agrees_with_protobuf_on_every_damaged_byte) {
 
 TEST(kv_item, shares_a_large_value_but_copies_one_that_would_pin_a_larger_buffer) {
   const auto large = slice::copy_of(std::string(128 * 1024, 'x'));
-  const auto shares = kv_item::make("k", large, 1);
-  EXPECT_TRUE(shares->shares_entry());
-  EXPECT_EQ(shares->key(), "k");
-  EXPECT_EQ(shares->value().data(), large.text().data()) << "the entry's own bytes";
-  EXPECT_EQ(shares->value().size(), large.size());
-  EXPECT_FALSE(kv_item::make("k", large.sub(0, 63 * 1024), 1)->shares_entry());
-  const auto small = slice::copy_of("small");
-  const auto item = kv_item::make("k", small, 1);
-  EXPECT_FALSE(item->shares_entry());
-  EXPECT_EQ(item->value(), "small");
-  EXPECT_EQ(item->key(), "k");
+  key_table table;
+  const auto stored = [&](const slice& value) {
+    table.put(hashed_key{"k"}, {value.text(), value, 1});
+    const auto* item = table.find(hashed_key{"k"});
+    EXPECT_EQ(item->key(), "k");
+    EXPECT_EQ(item->value(), value.text());
+    return item;
+  };
+  EXPECT_EQ(stored(large)->value().data(), large.text().data()) << "the entry's own bytes";
+  EXPECT_FALSE(stored(large.sub(0, 63 * 1024))->shares_entry());
+  EXPECT_TRUE(stored(large)->shares_entry());
+  EXPECT_FALSE(stored(slice::copy_of("small"))->shares_entry());
 }
 
 }  // namespace
