@@ -25,8 +25,7 @@
 
 namespace blixard::batches {
 
-/// The most operations in one log entry. A key's version is this many times the entry's index, plus
-/// the put's position. That fits in a JSON number for 9 * 10^12 entries.
+/// The most operations in one log entry.
 inline constexpr std::size_t operations_max = 1000;
 static_assert(limits::client_outstanding_max <= operations_max);
 /// A larger put travels alone, because copying it would cost more than the batch saves.

@@ -39,14 +39,17 @@ void state_replica::apply(committed&& batch) {
         std::ranges::equal_range(batch.origins, e.index, {}, &std::pair<log_index, origin>::first)};
     const bool has_puts = !waiting.empty() && state::read_plain_puts(machine_.contents(), e, puts_);
     if (has_puts && state::cannot_fail(machine_.contents(), puts_, answered_bytes_)) {
-      answer_puts(waiting, e, {});
+      const auto first = state::first_version(machine_.contents(), e.index, answered_version_);
+      answer_puts(waiting, e, first, {});
+      answered_version_ = first + puts_.size() - 1;
       answered_.push_back(std::move(e));
       continue;
     }
     apply_answered_entries();
+    const auto first = state::first_version(machine_.contents(), e.index);
     apply_one(e);
     if (has_puts)
-      answer_puts(waiting, e, result_.refused_puts);
+      answer_puts(waiting, e, first, result_.refused_puts);
     else
       for (const auto& caller : waiting) answer(caller.second, e);
   }
@@ -65,14 +68,14 @@ void state_replica::apply_answered() {
 void state_replica::apply_answered_entries() {
   for (const auto& e : answered_) apply_one(e);
   dispose(answered_);
-  answered_bytes_ = 0;
+  answered_bytes_ = answered_version_ = 0;
 }
 
-void state_replica::answer_puts(callers all, const entry& e,
+void state_replica::answer_puts(callers all, const entry& e, std::uint64_t first_version,
                                 std::span<const std::pair<std::size_t, std::string>> refused) {
-  const auto first = state::first_version(machine_.contents(), e.index);
   outcomes_.clear();
-  for (const auto& put : puts_) outcomes_.emplace_back(put.key, "", first + outcomes_.size());
+  for (const auto& put : puts_)
+    outcomes_.emplace_back(put.key, "", first_version + outcomes_.size());
   for (const auto& [position, answer] : refused)
     outcomes_[position] = {.key = {}, .value = {}, .version = 0, .refusal = answer};
   std::span<const batches::key_outcome> rest = outcomes_;

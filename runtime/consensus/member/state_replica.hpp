@@ -7,7 +7,7 @@
 //   reads     ──► evaluated now, or once the state reaches their index
 //
 // Plain puts that cannot fail are answered as soon as they are committed, because their versions
-// follow from the entry's index. They are applied later, so that the clients' next puts are being
+// are known by then. They are applied later, so that the clients' next puts are being
 // synced meanwhile. Nothing can observe the delay: they are applied before any other entry, and
 // before a read that needs them. The owner calls apply_answered() before it uses the keys in any
 // other way, and otherwise soon.
@@ -103,7 +103,7 @@ class state_replica {
   void apply_one(const entry& e);
   void apply_answered_entries();
   void answer(const origin& to, const entry& e);
-  void answer_puts(callers all, const entry& e,
+  void answer_puts(callers all, const entry& e, std::uint64_t first_version,
                    std::span<const std::pair<std::size_t, std::string>> refused);
   void report_changes();
   void report_nodes();
@@ -120,6 +120,7 @@ class state_replica {
   state::applied_result result_;
   entry_batch answered_;                        // the entries that follow the applied index
   std::uint64_t answered_bytes_ = 0;            // the most that they add to the state
+  std::uint64_t answered_version_ = 0;          // the last version that they issue
   std::vector<batches::operation> puts_;        // of the current entry
   std::vector<batches::key_outcome> outcomes_;  // reused
   /// Batches and snapshots that arrived while a snapshot was being loaded, in order.

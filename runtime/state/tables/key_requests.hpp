@@ -18,9 +18,12 @@ namespace blixard::state {
 [[nodiscard]] bool read_plain_puts(const machine::tables& t, const entry& e,
                                    std::vector<batches::operation>& out);
 
-/// Returns the version of the first key that the entry at `index` writes. Each further put of the
-/// entry has the next version, whether or not an earlier one was refused.
-[[nodiscard]] std::uint64_t first_version(const machine::tables& t, log_index index) noexcept;
+/// Returns the version of the first key that the entry at `index` writes: that index, unless
+/// batches have used it up. Each further put of the entry has the next version, whether or not an
+/// earlier one was refused. `promised` is the last version of the entries that precede this one
+/// and are not applied yet, or 0.
+[[nodiscard]] std::uint64_t first_version(const machine::tables& t, log_index index,
+                                          std::uint64_t promised = 0) noexcept;
 
 /// Returns true if all puts will succeed, even after others have added `added_bytes` to the state.
 /// It then adds the most that they can take to `added_bytes`.

@@ -30,6 +30,10 @@ bool worth_sharing(const key_write& w) noexcept {
          w.value.size() * 2 >= w.source.owner()->capacity();
 }
 
+hash128 hash_of_last_version(std::uint64_t version) {
+  return version == 0 ? hash128{} : hash_of(object_kind::kv, version, {});
+}
+
 hash128 hash_in_digest(const hashed_key& key, std::string_view value, std::uint64_t version,
                        bool is_hashed_once) {
   return is_hashed_once ? hash_of_item(key.hash, version, value)
@@ -99,6 +103,7 @@ const kv_item* key_table::find(const hashed_key& key) const {
 
 void key_table::put(const hashed_key& key, const key_write& write) {
   const auto hash = hash_in_digest(key, write.value, write.version, write.is_hashed_once);
+  if (write.is_hashed_once) last_version_ = std::max(last_version_, write.version);
   sum_ += hash;
   bytes_ += kv_item::stored_bytes(key.text.size(), write.value.size());
   const auto* known = index_->find(key);
@@ -144,8 +149,11 @@ void key_table::for_each_key(std::span<const batches::operation> all, const F& f
 
 // ---------------------------------------------------------------- table interface
 
+// A record without a key holds the last version.
 void key_copy::write(record_writer& out) const {
   pb::SnapshotRecord record;
+  record.mutable_kv()->set_version(last_version);
+  if (last_version != 0 && !out.add(record)) return;
   items.for_each_from(std::string_view{}, [&](const ref<const kv_item>& i) {
     auto& kv = *record.mutable_kv();
     // Avoid set_value(), which allocates a new string each time. For a large value that maps and
@@ -161,14 +169,20 @@ void key_copy::write(record_writer& out) const {
 restored key_table::restore(const pb::SnapshotRecord& record) {
   if (!record.has_kv()) return restored::other_table;
   const auto& kv = record.kv();
+  if (kv.key().empty()) {
+    last_version_ = std::max(last_version_, kv.version());
+    return restored::yes;
+  }
   const hashed_key key{kv.key()};
   if (key.text.size() > limits::key_max_bytes || find(key) != nullptr) return restored::contradicts;
   put(key, {kv.value(), {}, kv.version(), record.is_hashed_once()});
   return restored::yes;
 }
 
+hash128 key_table::sum() const { return hash_of_last_version(last_version_) += sum_; }
+
 hash128 key_table::sum_from_scratch() const {
-  hash128 out;
+  auto out = hash_of_last_version(last_version_);
   tree_.for_each([&](const ref<const kv_item>& i) {
     out += hash_in_digest(hashed_key{i->key()}, i->value(), i->version(), i->is_hashed_once());
   });
@@ -409,8 +423,9 @@ bool read_plain_puts(const machine::tables& t, const entry& e,
          (form == batches::form::batch && t.level() >= key_batches_level);
 }
 
-std::uint64_t first_version(const machine::tables& t, log_index index) noexcept {
-  return index.value() * (t.level() >= key_batches_level ? batches::operations_max : 1);
+std::uint64_t first_version(const machine::tables& t, log_index index,
+                            std::uint64_t promised) noexcept {
+  return std::max({index.value(), t.kv.last_version() + 1, promised + 1});
 }
 
 bool cannot_fail(const machine::tables& t, std::span<const batches::operation> puts,

@@ -133,6 +133,7 @@ using kv_tree = cow_tree<ref<const kv_item>, kv_order>;
 /// An immutable copy of the table.
 struct key_copy {
   kv_tree items;
+  std::uint64_t last_version = 0;
 
   void write(record_writer& out) const;
   void dispose(const std::function<void()>& between) { items.dispose(between); }
@@ -153,6 +154,9 @@ class key_table {
   /// Returns false if the key does not exist.
   bool erase(const hashed_key& key);
   [[nodiscard]] std::size_t size() const noexcept { return tree_.size(); }
+  /// Returns the highest version that was issued at key_batches_level or later, even if its key has
+  /// been deleted since, or 0. Earlier versions are log indexes.
+  [[nodiscard]] std::uint64_t last_version() const noexcept { return last_version_; }
   /// Calls `f(position, hashed_key)` for each operation, and prefetches the items of the next ones.
   template <class F>
   void for_each_key(std::span<const batches::operation> all, const F& f) const;
@@ -161,10 +165,10 @@ class key_table {
   using copy = key_copy;
   [[nodiscard]] copy frozen() const {
     ++copies_;
-    return {tree_};
+    return {tree_, last_version_};
   }
   [[nodiscard]] restored restore(const pb::SnapshotRecord& record);
-  [[nodiscard]] hash128 sum() const noexcept { return sum_; }
+  [[nodiscard]] hash128 sum() const;
   [[nodiscard]] hash128 sum_from_scratch() const;
   [[nodiscard]] std::uint64_t stored_bytes() const noexcept { return bytes_; }
   [[nodiscard]] static std::vector<const rule_set*> rule_sets();
@@ -174,7 +178,8 @@ class key_table {
   const std::unique_ptr<key_index> index_;
   /// The number of copies taken so far. No copy has an item that was made since the last one.
   mutable std::uint64_t copies_ = 0;
-  hash128 sum_;
+  std::uint64_t last_version_ = 0;
+  hash128 sum_;  // of the items
   std::uint64_t bytes_ = 0;
 };
 

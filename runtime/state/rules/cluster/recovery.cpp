@@ -235,7 +235,7 @@ void machine::begin_cluster(const recovery& how) {
   };
   const auto last = t.applied;
   record_saved_state(t, how);
-  t.applied = log_index{begin(t.applied.value())};
+  t.applied = log_index{begin(std::max(t.applied.value(), t.kv.last_version()))};
   t.applied_term = t.applied_term.next();
   if (!injected(recovery_bug::vm_numbers_again)) t.next_vm_id = begin(t.next_vm_id);
   t.who.Clear();

@@ -1,6 +1,6 @@
 // Chooses the starting values for the counters of a cluster that is recovered or restored from
-// another one (machine::begin_cluster): log indexes (which are also key versions), VM ids and VM
-// generations.
+// another one (machine::begin_cluster): log indexes (below which no key version is issued), VM ids
+// and VM generations.
 //
 // The new cluster must not reuse a number issued by any related cluster. The surviving state is no
 // reliable guide: it may be a backup from before an earlier recovery, or a disk that had received
@@ -33,11 +33,11 @@ struct inventory;
 /// a backup may be restored elsewhere as a test.
 [[nodiscard]] std::vector<cluster_id> replaced_clusters(const inventory& now);
 
-/// Ten times the rate at which the fastest cluster issues numbers.
+/// Several times the rate at which the fastest cluster issues numbers.
 inline constexpr std::uint64_t numbers_per_ms = 2'500;
 inline constexpr std::int64_t first_ms = 1'704'067'200'000;  // 2024-01-01
 inline constexpr std::int64_t time_span_max_ms = 100LL * 366 * 24 * 3600 * 1000;
-/// As many numbers as a cluster issues in months at full load.
+/// As many numbers as a cluster issues in weeks at full load.
 inline constexpr std::uint64_t recovery_gap = 1'000'000'000'000;
 // The numbers stay exact as JSON numbers, even after hundreds of recoveries with a wrong clock.
 static_assert(time_span_max_ms * numbers_per_ms + 500 * recovery_gap < 1ULL << 53);

@@ -92,6 +92,15 @@ TEST(early_answer, each_caller_gets_the_versions_that_its_puts_have_once_they_ar
   EXPECT_EQ(keys, "abcd");
 }
 
+TEST(early_answer, versions_continue_after_those_of_puts_that_are_not_applied_yet) {
+  leader l;
+  l.commit(batch_of({{"a", "1"}, {"b", "2"}, {"c", "3"}}), {3});
+  l.commit(fixture::put_command("d", "4"));
+  l.replica.apply_answered();
+  EXPECT_EQ(l.answers[1].kv().version(), l.stored("d").version());
+  EXPECT_EQ(l.stored("d").version(), l.stored("c").version() + 1);
+}
+
 TEST(early_answer, a_read_a_conditional_write_and_a_tick_all_find_the_put) {
   leader l;
   l.commit(fixture::put_command("k", "1"));

@@ -142,7 +142,7 @@ TEST(batch_of_puts, each_put_has_its_own_version_and_outcome) {
   fixture f;
   raise_level_to(f, key_batches_level);
   const auto done = f.apply(batch_of({{"a", "1"}, {"", "empty"}, {"a", "3"}, {"b", "4"}}));
-  const auto first = done.answer->index() * 1000;
+  const auto first = done.answer->index();
   ASSERT_EQ(done.refused_puts.size(), 1U);
   EXPECT_EQ(done.refused_puts[0].first, 1U);
   EXPECT_THAT(done.refused_puts[0].second, ::testing::HasSubstr("the key is empty"));
@@ -151,7 +151,25 @@ TEST(batch_of_puts, each_put_has_its_own_version_and_outcome) {
   EXPECT_EQ(f.get("a").kv().version(), first + 2);
   EXPECT_EQ(f.get("b").kv().version(), first + 3);
   EXPECT_EQ(code_of(f.put_if("a", "5", first)), errc::conflict);
-  EXPECT_EQ(f.put_if("a", "5", first + 2).kv().version(), first + 2000);
+  EXPECT_EQ(f.put_if("a", "5", first + 2).kv().version(), first + 4);
+}
+
+TEST(batch_of_puts, a_version_is_not_issued_again_after_a_deletion_a_snapshot_or_a_recovery) {
+  fixture f;
+  raise_level_to(f, key_batches_level);
+  const auto last = f.run(batch_of(testing::pairs(100, {"k", "v"}))).kv().version();
+  f.del("k");
+  fixture loaded;
+  ASSERT_TRUE(loaded.sm.load(f.sm.view().encode({}).bytes()));
+  EXPECT_EQ(loaded.sm.digest(), f.sm.digest());
+  EXPECT_EQ(loaded.sm.size().keys, 0U);
+  EXPECT_EQ(loaded.put("k", "v").kv().version(), last + 1);
+
+  constexpr std::int64_t in_2100_ms = 4'102'444'800'000;
+  f.sm.begin_cluster({.former = cluster_id{7}, .member = node_id{1}, .unix_ms = in_2100_ms});
+  const auto recovered = f.run(batch_of({{"a", "1"}, {"b", "2"}})).kv().version();
+  EXPECT_GT(recovered, last);
+  EXPECT_LT(recovered, 1ULL << 53U) << "a JSON number holds it exactly";
 }
 
 TEST(batch_of_puts, has_at_most_a_thousand_puts) {
