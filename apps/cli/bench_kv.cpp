@@ -21,21 +21,23 @@ namespace {
 constexpr const char* bench_usage =
     "usage: blixard bench kv [--connect HOST:PORT[,...]] [--clients N] [--value-bytes B]\n"
     "                        [--keys N] [--reads 0..1] [--stale] [--seconds S] [--rate R]\n"
-    "                        [-o table|json]\n"
+    "                        [--fill] [-o table|json]\n"
     "\n"
     "  --connect HOST:PORT[,...]  nodes to spread the connections over\n"
     "  --clients N                concurrent clients, each with one outstanding request [64]\n"
     "  --connections N            connections shared by the clients [one per node, and at\n"
     "                             least one per 200 clients]\n"
-    "  --value-bytes B            size of each value [256]\n"
+    "  --value-bytes B            size of each value, or a range such as 16-1K from which\n"
+    "                             each put draws a size [256]\n"
     "  --keys N                   number of keys, named bench/0 and up [10000]\n"
+    "  --fill                     put each key once and then stop, at the latest after --seconds\n"
     "  --reads SHARE              fraction of operations that are reads, from 0 to 1 [0]\n"
     "  --stale                    read from the connected node's state instead of the leader's\n"
     "  --seconds S                duration of the benchmark [10]\n"
     "  --rate R                   start R operations per second (open loop); latency counts\n"
     "                             from each operation's scheduled start\n"
     "  --timeout S                timeout of each operation [5]\n"
-    "  --seed N                   random seed for choosing keys and operations [1]\n"
+    "  --seed N                   random seed for choosing keys, sizes and operations [1]\n"
     "  -o table|json              output format [table]\n";
 
 struct bench_flags {
@@ -51,6 +53,7 @@ struct bench_flags {
   std::string timeout = "5";
   std::string seed = "1";
   std::string output = "table";
+  bool fill = false;
   bool stale = false;
   bool help = false;
 };
@@ -83,7 +86,11 @@ tl::expected<load_options, std::string> options_of(const bench_flags& f,
   in.read("--clients", o.clients, parse_unsigned(f.clients, 100'000), one);
   if (!f.connections.empty())
     in.read("--connections", o.connections, parse_unsigned(f.connections, 1000), one);
-  in.read("--value-bytes", o.value_bytes, parse_size(f.value_bytes), std::uint64_t{0});
+  const auto dash = f.value_bytes.find('-', 1);
+  const auto smallest = f.value_bytes.substr(0, dash);
+  const auto largest = dash == std::string::npos ? smallest : f.value_bytes.substr(dash + 1);
+  in.read("--value-bytes", o.value_bytes_min, parse_size(smallest), std::uint64_t{0});
+  in.read("--value-bytes", o.value_bytes_max, parse_size(largest), std::uint64_t{0});
   in.read("--keys", o.keys, parse_unsigned(f.keys, 10'000'000), one);
   in.read("--reads", o.reads, parse_fraction(f.reads, {0, 1}), 0.0);
   in.read("--seconds", o.duration_ms, parse_duration_ms(f.seconds), one);
@@ -92,7 +99,12 @@ tl::expected<load_options, std::string> options_of(const bench_flags& f,
   in.read("--seed", o.seed, parse_unsigned(f.seed), std::uint64_t{0});
   if (in.failed()) return tl::unexpected(in.message);
   o.stale = f.stale;
-  if (o.value_bytes > limits::value_max_bytes)
+  o.fill = f.fill;
+  if (o.fill && (o.reads > 0 || o.rate > 0))
+    return tl::unexpected(std::string("--fill cannot be combined with --reads or --rate"));
+  if (o.value_bytes_min > o.value_bytes_max)
+    return tl::unexpected(std::string("--value-bytes: a range starts with its smaller size"));
+  if (o.value_bytes_max > limits::value_max_bytes)
     return tl::unexpected(std::string("--value-bytes: values have at most 1 MiB"));
   o.addresses = connection.addresses;
   o.connect_options = connection;
@@ -140,7 +152,8 @@ void print_json(const load_options& o, const load_result& r) {
   out["gets"] = latencies_json(r.gets);
   out["clients"] = o.clients;
   out["connections"] = o.connections;
-  out["value_bytes"] = o.value_bytes;
+  out["value_bytes"] = o.value_bytes_min;
+  out["value_bytes_max"] = o.value_bytes_max;
   out["keys"] = o.keys;
   out["reads"] = o.reads;
   out["stale"] = o.stale;
@@ -149,8 +162,10 @@ void print_json(const load_options& o, const load_result& r) {
 }
 
 void print_table(const load_options& o, const load_result& r) {
-  std::printf("%zu clients on %zu connections, %zu byte values, %zu keys, %.0f %% reads%s%s\n",
-              o.clients, o.connections, o.value_bytes, o.keys, o.reads * 100,
+  auto sizes = std::to_string(o.value_bytes_min);
+  if (o.value_bytes_max > o.value_bytes_min) sizes += " to " + std::to_string(o.value_bytes_max);
+  std::printf("%zu clients on %zu connections, %s byte values, %zu keys, %.0f %% reads%s%s\n",
+              o.clients, o.connections, sizes.c_str(), o.keys, o.reads * 100,
               o.stale ? " (stale)" : "", o.rate > 0 ? ", open loop" : "");
   std::printf("%.0f operations per second (%llu in %.1f s), %llu errors\n",
               static_cast<double>(r.operations()) / r.seconds,
@@ -210,6 +225,7 @@ int parse_bench_flags(const strings& args, bench_flags& f) {
   parser.option("--timeout", f.timeout);
   parser.option("--seed", f.seed);
   parser.option("-o,--output", f.output);
+  parser.toggle("--fill", f.fill);
   parser.toggle("--stale", f.stale);
   parser.toggle("--help,-h", f.help);
   const auto rest = parser.parse(args);

@@ -73,21 +73,19 @@ class load {
     return out;
   }
 
-  /// Prepares the fields that all requests share. Each put later writes a unique counter into the
-  /// value.
+  /// Prepares the fields that all requests share.
   void prepare() {
     std::mt19937_64 bytes(options_.seed ^ 0x9E3779B97F4A7C15ULL);
     put_.set_time_ms(unix_time_ms());
-    auto& value = *put_.mutable_kv_put()->mutable_value();
-    value.resize(options_.value_bytes);
-    for (auto& c : value) c = static_cast<char>('a' + bytes() % 26);
+    letters_.resize(options_.value_bytes_max);
+    for (auto& c : letters_) c = static_cast<char>('a' + bytes() % 26);
     get_.set_stale(options_.stale);
   }
 
   /// Builds each request when it is due. Building ten thousand in advance is slower, because they
   /// would no longer be in the CPU cache when they are sent.
   client::request make_request(bool read) {
-    const auto key = random_() % options_.keys;
+    const auto key = options_.fill ? puts_ : random_() % options_.keys;
     if (read) {
       set_key(*get_.mutable_kv_get()->mutable_key(), key);
       return {.kind = options_.stale ? frame_kind::local : frame_kind::query,
@@ -97,13 +95,24 @@ class load {
     }
     auto& put = *put_.mutable_kv_put();
     set_key(*put.mutable_key(), key);
-    auto& value = *put.mutable_value();
-    ++puts_;
-    std::memcpy(value.data(), &puts_, std::min(value.size(), sizeof puts_));
+    set_next_value(*put.mutable_value());
     return {.kind = frame_kind::command,
             .body = encode(put_),
             .target = {},
             .timeout_ms = options_.timeout_ms};
+  }
+
+  /// Gives the previous put's value its new size, and a unique counter at its start.
+  void set_next_value(std::string& value) {
+    const auto spread = options_.value_bytes_max - options_.value_bytes_min;
+    const auto size = options_.value_bytes_min + (spread > 0 ? random_() % (spread + 1) : 0);
+    if (value.size() != size) value.assign(letters_, 0, size);
+    ++puts_;
+    std::memcpy(value.data(), &puts_, std::min(size, sizeof puts_));
+  }
+
+  [[nodiscard]] bool has_started_last_key() const {
+    return options_.fill && puts_ == options_.keys;
   }
 
   static slice encode(const google::protobuf::MessageLite& m) {
@@ -118,7 +127,7 @@ class load {
     for (std::uint32_t c = 0; c < options_.clients; ++c) start(c, monotonic_ns());
     while (true) {
       const auto now = monotonic_ns();
-      if (now >= end_) return;
+      if (now >= end_ || (has_started_last_key() && client_.outstanding() == 0)) return;
       wake_paused(now);
       report(now);
       client_.poll(paused_.empty() ? 50 : 5);
@@ -156,6 +165,7 @@ class load {
   }
 
   void start(std::uint32_t client_index, std::uint64_t scheduled_start_ns) {
+    if (has_started_last_key()) return;
     const bool read = options_.reads > 0 && read_distribution_(random_) < options_.reads;
     const auto slot = allocate_slot();
     operations_[slot] = {scheduled_start_ns, client_index, read};
@@ -224,7 +234,8 @@ class load {
   std::uniform_real_distribution<double> read_distribution_{0, 1};
   pb::Command put_;
   pb::Query get_;
-  std::uint64_t puts_ = 0;
+  std::string letters_;     // the longest value
+  std::uint64_t puts_ = 0;  // started so far
   std::vector<std::pair<std::uint64_t, std::uint32_t>> paused_;  // resume time and client
   std::vector<operation> operations_;
   std::vector<std::uint32_t> free_slots_;

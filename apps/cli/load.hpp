@@ -3,6 +3,7 @@
 //  closed loop   Each client has one outstanding request, and sends the next after the reply.
 //  open loop     With --rate, requests start on schedule regardless of the replies. Latency counts
 //                from the scheduled time, which avoids coordinated omission.
+//  fill          A closed loop that puts each key once, in order, and ends after the last.
 //
 // Failed requests are counted by error code. A closed-loop client continues after a short pause.
 #pragma once
@@ -24,14 +25,16 @@ struct load_options {
   client::options connect_options;  // its addresses and lanes are overridden
   std::size_t clients = 64;
   std::size_t connections = 1;  // shared by the clients, spread over the addresses
-  std::size_t value_bytes = 256;
+  std::size_t value_bytes_min = 256;  // each put draws its value's size from this range
+  std::size_t value_bytes_max = 256;
   std::size_t keys = 10'000;
+  bool fill = false;  // excludes `reads` and `rate`
   double reads = 0;  // fraction of operations that are gets
   bool stale = false;
   std::uint64_t duration_ms = 10'000;
   double rate = 0;  // operations per second; 0 means a closed loop
   std::uint32_t timeout_ms = 5'000;
-  std::uint64_t seed = 1;  // for choosing keys and operations
+  std::uint64_t seed = 1;  // for choosing keys, sizes and operations
 };
 
 struct load_result {

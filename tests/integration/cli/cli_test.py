@@ -529,6 +529,12 @@ class Bench(WithNode):
         self.assertGreater(rated["operations"], 100)
         self.assertEqual(rated["puts"]["operations"], 0)
 
+    def test_fill_puts_each_key_once_with_sizes_from_the_range(self):
+        filled = self.bench("--fill", "--keys", "30", "--clients", "8", "--value-bytes", "20-21", "--seconds", "50")
+        self.assertEqual((filled["operations"], filled["errors"], filled["unfinished"]), (30, 0, 0))
+        values = [self.json("kv", "get", f"bench/{n}")[1]["result"]["value"] for n in range(30)]
+        self.assertEqual(set(map(len, values)), {20, 21})
+
     def reads_by_kind(self):
         with urllib.request.urlopen(f"http://{self.node.ready['metrics']}/metrics", timeout=10) as answer:
             text = answer.read().decode()
@@ -546,7 +552,8 @@ class Bench(WithNode):
 
     def test_bad_flags_exit_2(self):
         for flags in (["--reads", "2"], ["--clients", "0"], ["--keyz", "1"], ["--rate", "x"],
-                      ["--value-bytes", "2M"]):
+                      ["--value-bytes", "2M"], ["--value-bytes", "1-2M"], ["--value-bytes", "9-8"],
+                      ["--value-bytes", "8-"], ["--fill", "--reads", "1"], ["--fill", "--rate", "1"]):
             self.assertEqual(run("bench", "kv", *flags)[0], 2, flags)
 
 
