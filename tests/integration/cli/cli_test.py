@@ -511,8 +511,8 @@ class Script(WithNode):
 
 
 class Bench(WithNode):
-    def bench(self, *flags):
-        code, out, err = run("bench", "kv", *self.connect, "--seconds", "1", "-o", "json", *flags)
+    def bench(self, *flags, seconds="1"):
+        code, out, err = run("bench", "kv", *self.connect, "--seconds", seconds, "-o", "json", *flags)
         self.assertEqual((code, err), (0, ""))
         return json.loads(out)
 
@@ -530,7 +530,7 @@ class Bench(WithNode):
         self.assertEqual(rated["puts"]["operations"], 0)
 
     def test_fill_puts_each_key_once_with_sizes_from_the_range(self):
-        filled = self.bench("--fill", "--keys", "30", "--clients", "8", "--value-bytes", "20-21", "--seconds", "50")
+        filled = self.bench("--fill", "--keys", "30", "--clients", "8", "--value-bytes", "20-21", seconds="50")
         self.assertEqual((filled["operations"], filled["errors"], filled["unfinished"]), (30, 0, 0))
         values = [self.json("kv", "get", f"bench/{n}")[1]["result"]["value"] for n in range(30)]
         self.assertEqual(set(map(len, values)), {20, 21})
