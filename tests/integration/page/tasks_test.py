@@ -115,7 +115,7 @@ class Tasks(TaskCase):
             self.close_toasts()
             b.click("Actions for before-update")
             b.click("Roll back")
-            b.sees("db is shut down and started again.*system disk of VM .*db loses", ".consequences")
+            b.sees("db is shut down and started again.*system disk of VM .*db is overwritten", ".consequences")
             b.sees("left unchanged: logs", ".dry-run")
             self.look("rollback")
             latest = self.counts(vm)[-1]
