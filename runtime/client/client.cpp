@@ -125,7 +125,7 @@ class client::impl {
     const auto now = monotonic_ns();
     s.deadline_ns = now + r.timeout_ms * ns_per_ms;
     s.appended = false;
-    s.may_join = !r.in_order;
+    s.may_join = !r.in_order || r.kind == frame_kind::command;  // a get may overtake puts
     s.refusals = 0;
     s.paused_until_ns = 0;
     next_deadline_ns_ = std::min(next_deadline_ns_, s.deadline_ns);

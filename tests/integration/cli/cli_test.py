@@ -341,7 +341,7 @@ class JsonLines(WithNode):
         out = self.lines(text)
         self.assertEqual(sorted(o["id"] for o in out), list(range(1000)))
         self.assertEqual({o["op"] for o in out}, {"ok"})
-        self.assertEqual(len({o["index"] for o in out}), 1000, "two writes share an index")
+        self.assertEqual(len({o["result"]["version"] for o in out}), 1000, "two writes share a version")
 
     def test_a_repeated_operation_gets_its_first_answer(self):
         line = json.dumps({"id": 1, "cmd": "kv put once x --if-version 0", "client": "c1", "seq": 1})

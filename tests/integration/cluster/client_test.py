@@ -46,7 +46,7 @@ class JsonLines(SharedCluster):
                 node.resume()
             answers = [response_queue.get(timeout=TIMEOUT) for response_queue in pending]
             self.assertEqual({a["op"] for a in answers}, {"ok"}, answers[:3])
-            self.assertEqual(len({a["index"] for a in answers}), 256)
+            self.assertEqual(len({a["result"]["version"] for a in answers}), 256)
             self.assertEqual(session.close(), 0)
             self.assertEqual(session.strays, [])
         self.assertEqual(len(node.ok("kv", "list", "many/")["items"]), 256)
@@ -104,7 +104,7 @@ class JsonLines(SharedCluster):
                 stale = sessions[(i + 2) % 3].ask("kv get ryw --stale")
                 if stale["op"] == "ok":
                     self.assertLessEqual(int(stale["result"]["value"]), i)
-                    self.assertGreaterEqual(stale["index"], stale["result"]["version"])
+                    self.assertEqual(stale["index"] >= wrote["index"], stale["result"]["value"] == str(i))
         finally:
             for session in sessions:
                 session.close()

@@ -36,11 +36,13 @@ class HotPaths(SharedCluster):
     is_steady = True
 
     def put(self, number):
+        """Returns the index of the last entry."""
         with Session(self.nodes) as session:
             pending = [session.send(["kv", "put", f"k{i % 50}", "v"]) for i in range(number)]
             answers = [response.get(timeout=60) for response in pending]
         self.assertEqual({a["op"] for a in answers}, {"ok"})
         self.nodes.digests()  # an acknowledgement needs only a majority, so wait for the remaining node
+        return max(a["index"] for a in answers)
 
     def test_metrics_are_recorded_through_previously_resolved_handles(self):
         self.put(10)  # resolve the handles that are created on first use
@@ -72,9 +74,9 @@ class HotPaths(SharedCluster):
         before = metrics_of(node)
         with StatusPage(node) as page:
             applied = page.read().applied
-            self.put(PUTS)
+            last = self.put(PUTS)
             self.assertGreater(increase(before, metrics_of(node), "blixard_status_writes_total"), 0)
-            eventually("the page shows the puts", lambda: page.read().applied >= applied + PUTS)
+            eventually("the page shows the puts", lambda: page.read().applied >= last > applied)
 
             def agrees():
                 metrics, seen = metrics_of(node), page.read()

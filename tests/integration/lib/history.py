@@ -1,16 +1,18 @@
 """Checks that a history of client operations is linearizable.
 
-Every response carries the log index at which it was valid, and a key's version is the index of its last write. The
-indexes therefore give the order of operations, and no search is needed. The checker verifies that this order
+Every response carries the log index at which it was valid, and every write has a version that orders it among the
+writes of its entry. These give the order of operations, so no search is needed. The checker verifies that this order
 explains every value that was read, and that it respects real time (an operation that ended before another began
 comes first). Values must be unique per key.
 
-The outcome of a write is `ok`, `fail` (it did not happen) or `info` (unknown). An `info` write has an index if a
+The outcome of a write is `ok`, `fail` (it did not happen) or `info` (unknown). An `info` write has a version if a
 reader saw its value; otherwise it may have happened at any index, or not at all.
 """
 import bisect
 import collections
 import dataclasses
+import itertools
+import math
 
 
 @dataclasses.dataclass
@@ -22,7 +24,7 @@ class Operation:
     end: float
     outcome: str  # ok, fail or info
     index: int = 0  # the log index, if the outcome is ok
-    version: int = 0  # the version of the value that was read
+    version: int = 0  # the version of the value that was read or written
     expected: str | None = None  # the old value that a cas expects
 
 
@@ -33,7 +35,7 @@ def check(operations):
         by_key[o.key].append(o)
     for key in sorted(by_key):
         problems += _check_key(key, by_key[key])
-    return problems + _check_time(operations)
+    return problems + _check_versions(operations) + _check_time(operations)
 
 
 def _check_key(key, operations):
@@ -42,10 +44,7 @@ def _check_key(key, operations):
     reads = [o for o in operations if o.kind == "get" and o.outcome == "ok"]
     refused = {o.value for o in operations if o.kind != "get" and o.outcome == "fail"}
     by_value = {o.value: o for o in writes}
-    at = {}  # index -> value
-    for o in writes:
-        if o.outcome == "ok" and at.setdefault(o.index, o.value) != o.value:
-            problems.append(f"{key}: {o.value} and {at[o.index]} were both written at {o.index}")
+    at = {o.version: o.value for o in writes if o.outcome == "ok"}
     for r in reads:
         if r.value is None:
             continue
@@ -57,21 +56,22 @@ def _check_key(key, operations):
             problems.append(
                 f"{key}: {r.value} was read at version {r.version}, which is {at[r.version]}"
             )
-        elif by_value[r.value].outcome == "ok" and by_value[r.value].index != r.version:
+        elif by_value[r.value].outcome == "ok" and by_value[r.value].version != r.version:
             problems.append(
                 f"{key}: {r.value} was read with version {r.version}, "
-                f"it was written at {by_value[r.value].index}"
+                f"it was written at {by_value[r.value].version}"
             )
     return problems + _check_values(key, at, reads, writes)
 
 
 def _check_values(key, at, reads, writes):
-    problems, indexes = [], [0, *sorted(at)]
+    problems, versions = [], [0, *sorted(at)]
+    # A version exists at the latest from the lowest index at which it was written or read.
+    seen = sorted((o.index, o.version) for o in writes + reads if o.outcome == "ok")
+    newest = list(itertools.accumulate((version for _, version in seen), max))
     for r in reads:
-        last = indexes[bisect.bisect_right(indexes, r.index) - 1]
-        if r.version > r.index:
-            problems.append(f"{key}: version {r.version} was read at the older index {r.index}")
-        elif last > r.version:
+        last = newest[bisect.bisect_right(seen, (r.index, math.inf)) - 1]
+        if last > r.version:
             problems.append(
                 f"{key}: a read at {r.index} saw {r.value} of {r.version}, "
                 f"but {at[last]} of {last} was current: a write was lost or not seen"
@@ -80,9 +80,25 @@ def _check_values(key, at, reads, writes):
     for o in writes:
         if o.kind != "cas" or o.outcome != "ok":
             continue
-        before = at.get(indexes[bisect.bisect_left(indexes, o.index) - 1])
+        before = at.get(versions[bisect.bisect_left(versions, o.version) - 1])
         if before != o.expected and o.expected not in unplaced:
             problems.append(f"{key}: cas at {o.index} found {o.expected}, but the value was {before}")
+    return problems
+
+
+def _check_versions(operations):
+    """Checks that the versions of all keys are unique and rise with the index, and that none is read too early."""
+    problems = []
+    writes = sorted((o for o in operations if o.kind != "get" and o.outcome == "ok"), key=lambda o: o.version)
+    for a, b in itertools.pairwise(writes):
+        if a.version == b.version:
+            problems.append(f"{a.value} and {b.value} were both written as version {a.version}")
+        elif a.index > b.index:
+            problems.append(f"version {a.version} was written after version {b.version}")
+    for r in operations:
+        earlier = bisect.bisect_right(writes, r.version, key=lambda o: o.version)
+        if r.kind == "get" and r.outcome == "ok" and earlier and writes[earlier - 1].index > r.index:
+            problems.append(f"{r.key}: version {r.version} was read at the older index {r.index}")
     return problems
 
 

@@ -6,8 +6,8 @@ from history import Operation, check
 from suite import main
 
 
-def put(value, begin, end, index=0, outcome="ok", key="k"):
-    return Operation("put", key, value, begin, end, outcome, index)
+def put(value, begin, end, index=0, outcome="ok", key="k", version=None):
+    return Operation("put", key, value, begin, end, outcome, index, version or index)
 
 
 def get(value, version, begin, end, index, key="k"):
@@ -15,7 +15,7 @@ def get(value, version, begin, end, index, key="k"):
 
 
 def cas(expected, value, begin, end, index):
-    return Operation("cas", "k", value, begin, end, "ok", index, 0, expected)
+    return Operation("cas", "k", value, begin, end, "ok", index, index, expected)
 
 
 class HistoryTest(unittest.TestCase):
@@ -40,6 +40,11 @@ class HistoryTest(unittest.TestCase):
             put("a", 0, 1, outcome="info"),
             cas("a", "b", 2, 3, 6),
         ],
+        "the writes of one entry are ordered by version": [
+            put("a", 0, 9, 5, version=6),
+            put("b", 0, 9, 5),
+            get("a", 6, 10, 11, 5),
+        ],
         "concurrent writes are ordered by index": [
             put("a", 0, 9, 6),
             put("b", 0, 9, 5),
@@ -55,7 +60,9 @@ class HistoryTest(unittest.TestCase):
         "never written": [get("a", 3, 2, 3, 9)],
         "were both written": [put("a", 0, 9, 5), put("b", 0, 9, 5)],
         "it was written at 5": [put("a", 0, 1, 5), get("a", 6, 2, 3, 9)],
-        "at the older index": [put("a", 0, 9, outcome="info"), get("a", 6, 2, 3, 5)],
+        "at the older index": [put("a", 0, 9, outcome="info"), put("b", 0, 9, 6, key="l"), get("a", 7, 2, 3, 5)],
+        "saw b of 5": [put("a", 0, 9, 5, version=6), put("b", 0, 9, 5), get("b", 5, 10, 11, 5)],
+        "was written after version": [put("a", 0, 9, 5, version=8), put("b", 0, 9, 6, key="l")],
         "but the value was a": [put("a", 0, 1, 5), cas("b", "c", 2, 3, 6)],
         "which is b": [put("b", 0, 9, 5), put("a", 0, 9, outcome="info"), get("a", 5, 10, 11, 6)],
         "get l is at 5": [put("a", 0, 1, 6), get(None, 0, 2, 3, 5, key="l")],

@@ -13,7 +13,8 @@ class Session:
     Several threads may call `ask`; each waits for its own response.
     """
 
-    def __init__(self, nodes, timeout=None):
+    def __init__(self, nodes, timeout=None, env=None):
+        """`env` holds the credentials, by default those of the first node's client."""
         nodes = list(nodes)
         flags = ["--timeout", str(timeout)] if timeout else []
         self.process = subprocess.Popen(
@@ -22,7 +23,7 @@ class Session:
             stdout=subprocess.PIPE,
             text=True,
             bufsize=1,
-            env=environment(**getattr(nodes[0], "client_env", {})),
+            env=environment(**(env or getattr(nodes[0], "client_env", {}))),
         )
         self.lock = threading.Lock()
         self.waiting, self.next_id = {}, 0
@@ -52,15 +53,19 @@ class Session:
 
     def send(self, command, **more):
         """Sends one command (a line, or a list of words) and returns the queue that will receive its response."""
-        box = queue.Queue()
+        return self.send_all([command], **more)[0]
+
+    def send_all(self, commands, **more):
+        """Sends several commands in one write, and returns their queues."""
+        boxes, lines = [queue.Queue() for _ in commands], []
         with self.lock:
-            self.next_id += 1
-            self.waiting[self.next_id] = box
-            self.process.stdin.write(
-                json.dumps({"id": self.next_id, "cmd": command, **more}) + "\n"
-            )
+            for command, box in zip(commands, boxes, strict=True):
+                self.next_id += 1
+                self.waiting[self.next_id] = box
+                lines.append(json.dumps({"id": self.next_id, "cmd": command, **more}) + "\n")
+            self.process.stdin.write("".join(lines))
             self.process.stdin.flush()
-        return box
+        return boxes
 
     def ask(self, command, **more):
         """Sends one command and waits for its response."""

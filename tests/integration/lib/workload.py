@@ -82,9 +82,7 @@ class Workload:
         elif kind == "cas" and code == "conflict":
             known[key] = None
         elif answer["op"] == "ok":
-            known[key] = value
-            if answer["result"]["version"] != answer["index"]:
-                self.broken.append(f"the version of a write differs from its index: {answer}")
+            known[key], seen.version = value, answer["result"]["version"]
         with self.lock:
             self.history.append(seen)
         if answer["op"] != "ok" and code not in ("conflict", "not_found"):
