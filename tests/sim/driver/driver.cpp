@@ -2,6 +2,7 @@
 
 #include <cstring>
 
+#include "messages/domain/levels.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/exit_code.hpp"
