@@ -258,11 +258,11 @@ def busy_processes(count: int) -> Iterator[None]:
 
 
 def measure(system: System, generator: list[str], load: str, clients: int, seconds: float,
-            only_leader: bool = False) -> Report:
+            only_leader: bool = False, value_bytes: str = str(VALUE_BYTES)) -> Report:
     """Runs one load. Returns the generator's results, with the CPU time per operation in microseconds added."""
     addresses = system.addresses()[:1 if only_leader or load == PUT_AT_LEADER else None]
     command = [*generator, "--connect", ",".join(addresses), "--clients", str(clients),
-               "--value-bytes", str(VALUE_BYTES), "--seconds", str(seconds), *FLAGS[load]]
+               "--value-bytes", value_bytes, "--seconds", str(seconds), *FLAGS[load]]
     servers, clients_before = cpu_seconds(system.pids()), children_cpu()
     with busy_processes(2 * len(os.sched_getaffinity(0)) if load == PUT_BUSY else 0):
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True,

@@ -16,9 +16,8 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from against_raft import PEER
 from backups import FIRST_RATIO, RESTORE_RATIO, relative_speed
-from compare import ETCD, FLOOR, OURS, P50, RATE, RSS_TARGET, Report
+from compare import ETCD, FLOOR, OURS, P50, RATE, RSS_TARGET, SERVER_CPU, Report
 from disks import GUARD_GROWTH
 from images import FETCH_RATIO, READ_SHARE, SENT_SHARE, start_seconds
 from large_snapshot import GAP_P999_MS
@@ -267,11 +266,10 @@ def metric_rows(report: Report) -> Iterator[Report]:
 
 def against_raft_rows(report: Report) -> Iterator[Report]:
     yield from metric_rows(report)
-    medians = {(what, system): (rate, cpu_us) for what, system, rate, cpu_us in report["medians"]}
-    for what in dict.fromkeys(what for what, _ in medians):
-        for column, (metric, unit) in enumerate(((what, "/s"), ("  the servers' CPU time for each", "us"))):
-            yield {"metric": metric, "unit": unit, "ours": medians[what, OURS][column],
-                   "ordinary": medians[what, PEER][column]}
+    for load in report["loads"]:
+        ours, peer = load["medians"][OURS], load["medians"].get(load["peer"], {})
+        for metric, unit, key in ((load["what"], "/s", RATE), ("  the servers' CPU time for each", "us", SERVER_CPU)):
+            yield {"metric": metric, "unit": unit, "ours": ours[key], "ordinary": peer.get(key)}
 
 
 def warm_rows(report: Report) -> Iterator[Report]:

@@ -1,12 +1,13 @@
 // The benchmarks' strongest peer: a minimal key-value server on hashicorp/raft, and its load generator.
 //
-//	raft_peer node --id N --dir DIR --peers A,B,C --listen ADDRESS
-//	raft_peer load --connect A,B,C [--clients N] [--value-bytes B] [--reads 0|1] [--seconds S]
+//	raft_peer node --id N --dir DIR --peers A,B,C --listen ADDRESS [--tls PEM]
+//	raft_peer load --connect A,B,C [--clients N] [--connections N] [--keys N] [--fill] [--value-bytes B[-B]]
+//	               [--reads 0|1] [--seconds S] [--tls PEM]
 //
-// A put is answered once a majority has synced it, and a get after a round of heartbeats, as in Blixard. All requests
-// of one read share a Raft entry or a round. The server has a hash map, and leaves out everything else: Protobuf,
-// permissions, ordered keys, versions, a digest, limits, deadlines, metrics and forwarding. A run ends before its first
-// snapshot is due. It exits on any error.
+// A put is answered once a majority has synced it, and a get after a round of heartbeats, as in Blixard. The waiting
+// requests of all connections share a Raft entry or a round. The server has a hash map, and leaves out everything else:
+// Protobuf, permissions, ordered keys, versions, a digest, limits, deadlines, metrics and forwarding. It takes no
+// snapshot during a run, and exits on any error. The load's flags mean the same as those of `blixard bench kv`.
 package main
 
 import (
@@ -52,14 +53,17 @@ func forEach(batch []byte, use func(message)) (at int) {
 }
 
 // receive passes the complete messages of each read to use, until that returns false or the connection fails.
+// The buffer grows whenever a read fills it, so that many quiet connections need little memory.
 func receive(from io.Reader, use func([]byte) bool) error {
-	buffer, have := make([]byte, 1<<20), 0
+	buffer, have := make([]byte, 4096), 0
 	for {
 		n, err := from.Read(buffer[have:])
 		if err != nil {
 			return err
 		}
-		have += n
+		if have += n; have == len(buffer) {
+			buffer = append(buffer, make([]byte, have)...)
+		}
 		complete := forEach(buffer[:have], func(message) {})
 		if complete > 0 && !use(buffer[:complete]) {
 			return nil

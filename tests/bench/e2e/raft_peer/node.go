@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +17,13 @@ import (
 
 type connection struct {
 	net.Conn
-	answers []byte
+	answers []byte // to its puts in the batch that is being applied
+}
+
+// request holds the messages of one read.
+type request struct {
+	from  *connection
+	batch []byte
 }
 
 // store is the state machine. It answers the puts of this node's clients once per applied batch.
@@ -26,6 +31,7 @@ type store struct {
 	mutex       sync.Mutex
 	values      map[string]*[]byte
 	connections map[uint32]*connection
+	answered    []*connection // those that have answers
 }
 
 func (s *store) Apply(entry *raft.Log) any { return s.ApplyBatch([]*raft.Log{entry})[0] }
@@ -38,12 +44,11 @@ func (s *store) ApplyBatch(entries []*raft.Log) []any {
 			forEach(entry.Data, s.put)
 		}
 	}
-	for _, c := range s.connections {
-		if len(c.answers) > 0 {
-			c.Write(c.answers)
-			c.answers = c.answers[:0]
-		}
+	for _, c := range s.answered {
+		c.Write(c.answers)
+		c.answers = c.answers[:0]
 	}
+	s.answered = s.answered[:0]
 	return make([]any, len(entries))
 }
 
@@ -55,6 +60,9 @@ func (s *store) put(m message) {
 	}
 	*value = append((*value)[:0], m.value()...)
 	if c := s.connections[m.connection()]; c != nil {
+		if len(c.answers) == 0 {
+			s.answered = append(s.answered, c)
+		}
 		c.answers = appendMessage(c.answers, m.client(), put, nil, nil)
 	}
 }
@@ -97,25 +105,64 @@ func (s *store) Restore(from io.ReadCloser) error {
 	return nil
 }
 
-// serve answers a connection, which sends requests of one kind at a time.
-func (s *store) serve(r *raft.Raft, c net.Conn, id uint32) {
-	s.mutex.Lock()
-	s.connections[id] = &connection{Conn: c}
-	s.mutex.Unlock()
+type server struct {
+	*store
+	raft       *raft.Raft
+	puts, gets chan request
+}
+
+// gather passes the waiting requests of all connections to use.
+func gather(from chan request, use func([]request)) {
+	var all []request
+	for first := range from {
+		runtime.Gosched() // lets the other readable connections run
+		for all = append(all[:0], first); len(from) > 0; {
+			all = append(all, <-from)
+		}
+		use(all)
+	}
+}
+
+func (s *server) proposePuts() {
+	gather(s.puts, func(all []request) {
+		size := 0
+		for _, one := range all[1:] {
+			size += len(one.batch)
+		}
+		entry := slices.Grow(all[0].batch, size)
+		for _, one := range all[1:] {
+			entry = append(entry, one.batch...)
+		}
+		s.raft.Apply(entry, 0)
+	})
+}
+
+func (s *server) answerGets() {
 	var answers []byte
+	gather(s.gets, func(all []request) {
+		check(s.raft.VerifyLeader().Error())
+		for _, one := range all {
+			answers = s.get(answers[:0], one.batch)
+			one.from.Write(answers)
+		}
+	})
+}
+
+// serve reads from a connection, which sends requests of one kind at a time.
+func (s *server) serve(c *connection, id uint32) {
+	s.mutex.Lock()
+	s.connections[id] = c
+	s.mutex.Unlock()
 	receive(c, func(batch []byte) bool {
 		switch message(batch).kind() {
 		case put:
-			batch = slices.Clone(batch)
 			forEach(batch, func(m message) { m.setConnection(id) })
-			r.Apply(batch, 0)
+			s.puts <- request{c, slices.Clone(batch)}
 		case get:
-			check(r.VerifyLeader().Error())
-			answers = s.get(answers[:0], batch)
-			c.Write(answers)
+			s.gets <- request{c, slices.Clone(batch)}
 		case isLeader:
 			var yes []byte
-			if r.Barrier(time.Second).Error() == nil {
+			if s.raft.Barrier(time.Second).Error() == nil {
 				yes = []byte{1}
 			}
 			c.Write(appendMessage(nil, 0, isLeader, nil, yes))
@@ -129,17 +176,18 @@ func (s *store) serve(r *raft.Raft, c net.Conn, id uint32) {
 }
 
 // startRaft uses raft-wal, a log cache, and the largest batches that the library allows.
-func startRaft(machine raft.FSM, dir, self string, peers []string) *raft.Raft {
+func startRaft(machine raft.FSM, dir string, stream streamLayer, peers []string) *raft.Raft {
 	config := raft.DefaultConfig()
-	config.LocalID, config.LogLevel = raft.ServerID(self), "error"
+	config.LocalID, config.LogLevel = raft.ServerID(stream.Addr().String()), "error"
 	config.MaxAppendEntries, config.BatchApplyCh = 1024, true
 	config.HeartbeatTimeout, config.ElectionTimeout = 500*time.Millisecond, 500*time.Millisecond
+	config.SnapshotInterval = time.Hour
 	disk := must(wal.Open(dir))
 	cached := must(raft.NewLogCache(4096, disk))
 	snapshots := must(raft.NewFileSnapshotStore(dir, 2, os.Stderr))
-	transport := must(raft.NewTCPTransportWithConfig(self, nil, &raft.NetworkTransportConfig{
-		MaxPool: 3, MaxRPCsInFlight: raft.DefaultMaxRPCsInFlight, Timeout: 10 * time.Second,
-		MsgpackUseNewTimeFormat: true}))
+	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: stream, MaxPool: 3, MaxRPCsInFlight: raft.DefaultMaxRPCsInFlight, Timeout: 10 * time.Second,
+		MsgpackUseNewTimeFormat: true})
 	var members raft.Configuration
 	for _, peer := range peers {
 		server := raft.Server{ID: raft.ServerID(peer), Address: raft.ServerAddress(peer)}
@@ -155,16 +203,18 @@ func runNode(arguments []string) {
 	dir := flags.String("dir", "", "an empty data directory")
 	addresses := flags.String("peers", "", "the three Raft addresses")
 	listen := flags.String("listen", "", "the address for clients")
+	pem := flags.String("tls", "", "a self-signed certificate and its key, for all connections")
 	check(flags.Parse(arguments))
-	// These were the fastest settings for three nodes that share two cores.
-	runtime.GOMAXPROCS(max(1, runtime.NumCPU()/3))
-	debug.SetGCPercent(800)
+	runtime.GOMAXPROCS(max(1, runtime.NumCPU()/3)) // the fastest setting for three nodes that share two cores
 
-	peers := strings.Split(*addresses, ",")
-	s := &store{values: map[string]*[]byte{}, connections: map[uint32]*connection{}}
-	r := startRaft(s, *dir, peers[*id-1], peers)
-	listener := must(net.Listen("tcp", *listen))
-	for connection := uint32(*id) << 24; ; connection++ {
-		go s.serve(r, must(listener.Accept()), connection)
+	peers, network := strings.Split(*addresses, ","), newNetwork(*pem)
+	state := &store{values: map[string]*[]byte{}, connections: map[uint32]*connection{}}
+	s := &server{state, startRaft(state, *dir, network.listen(peers[*id-1]), peers),
+		make(chan request, 4096), make(chan request, 4096)}
+	go s.proposePuts()
+	go s.answerGets()
+	listener := network.listen(*listen)
+	for number := uint32(*id) << 24; ; number++ {
+		go s.serve(&connection{Conn: must(listener.Accept())}, number)
 	}
 }
