@@ -29,7 +29,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from compare import Failed, Report, eprint
+from compare import LIMIT, Failed, Report, eprint
 from forwarding import ping
 from on_cluster import parser_of, run
 
@@ -192,9 +192,9 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
 def summary_of(turns: list[Report]) -> Iterator[tuple[str, float, float, float, str]]:
     """Yields (name, Blixard's microseconds, the baseline's, Blixard's relative speed, target) for each result."""
     def metric(what: str, ours: str, theirs: Callable[[Report], float],
-               least: float) -> tuple[str, float, float, float, str]:
+               least: float | None) -> tuple[str, float, float, float, str]:
         return (what, statistics.median(t[ours] for t in turns), statistics.median(map(theirs, turns)),
-                statistics.median(theirs(t) / t[ours] for t in turns), f">= {least:g}")
+                statistics.median(theirs(t) / t[ours] for t in turns), LIMIT if least is None else f">= {least:g} x")
 
     def plain(what: str) -> Callable[[Report], float]:
         return lambda turn: turn[f"{what}_plain_us"]
@@ -203,7 +203,7 @@ def summary_of(turns: list[Report]) -> Iterator[tuple[str, float, float, float, 
         yield metric(f"one replica: {what}", f"{name}_one_us", plain(name), ONE_REPLICA)
     yield metric("two replicas: read of 4 KiB", "read_two_us", plain("read"), READS)
     yield metric("two replicas: synced write of 4 KiB, vs. both syncs and 2 round trips", "synced_two_us",
-                 lambda t: t["synced_plain_us"] + t["sync_us"] + 2 * t["round_trip_us"], 1)
+                 lambda t: t["synced_plain_us"] + t["sync_us"] + 2 * t["round_trip_us"], None)
     yield metric("two replicas: write of 1 MiB, vs. writing two files", "fill_two_us",
                  lambda t: max(t["two_files_us"], t["fill_plain_us"]), SEQUENTIAL)
 

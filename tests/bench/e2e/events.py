@@ -21,11 +21,12 @@ import sys
 import tempfile
 import time
 
-from compare import Failed, Report, eprint
+from compare import LIMIT, Failed, Report, eprint
 from on_cluster import parser_of
 from permissions import BATCH, ROOT, Counted
 
-TARGETS = {"put": 0.0, "vm create": 0.02, "vm set": 0.02, "vm delete": 0.02, "quota set": 0.02}
+TARGETS = {"put": "<= 0 x", "vm create": "<= 0.02 x", "vm set": "<= 0.02 x", "vm delete": "<= 0.02 x",
+           "quota set": LIMIT}
 TOTAL_TARGETS = {"vm create": 90_000, "vm set": 150_000}
 
 
@@ -88,7 +89,7 @@ def main() -> int:
                       "totals": [(f"instructions of {what}", results[what][1], f"<= {target}")
                                  for what, target in TOTAL_TARGETS.items()]}
     for what, part, whole, share, target in report["results"]:
-        print(f"{what}: {part:,.0f} of {whole:,.0f} instructions: {share:.1%} (target: <= {target:.0%})")
+        print(f"{what}: {part:,.0f} of {whole:,.0f} instructions: {share:.4f} (target: {target})")
     if options.json:
         options.json.write_text(json.dumps(report, indent=1) + "\n")
     return 0

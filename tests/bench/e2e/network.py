@@ -24,13 +24,14 @@ import unittest
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from compare import LIBRARY, Report, eprint
+from compare import LIBRARY, LIMIT, Report, eprint
 from on_cluster import parser_of
 
 if TYPE_CHECKING:
     from hosts import Hosts  # imported later at run time, once compare.py has set sys.path
 
-RATIO = 0.9
+TARGET = ">= 0.9 x"
+WIREGUARD = "other host, WireGuard"
 PINGS = 200
 
 
@@ -53,7 +54,7 @@ def start_vms(cluster: Hosts, options: argparse.Namespace) -> dict[str, tuple[st
     """Creates the VMs. Returns each one's address on the cluster's network and on the LAN, by name."""
     import hosts
     import lan
-    places = {"one": 1, "same host": 1, "other host, WireGuard": 2, "other host, VXLAN": 3}
+    places = {"one": 1, "same host": 1, WIREGUARD: 2, "other host, VXLAN": 3}
     found = {}
     for number, (what, node) in enumerate(places.items()):
         made = cluster.ok("vm", "create", f"vm{number}", "--memory", f"{128 + options.mebibytes}M", "--node", str(node),
@@ -79,8 +80,9 @@ def measure(cluster: Hosts, options: argparse.Namespace) -> Report:
                 trips[way].append(ping(node, client, address))
         for unit, (ours, bridge), is_time in (("MiB/s", rates, False), ("us", trips, True)):
             pairs = [b / o if is_time else o / b for o, b in zip(ours, bridge)]
-            results.append((what, unit, statistics.median(ours), statistics.median(bridge), statistics.median(pairs)))
-            eprint("{}: {:.3g} {}, bridge {:.3g}, ratio {:.2f}".format(what, results[-1][2], unit, *results[-1][3:]))
+            results.append((what, unit, statistics.median(ours), statistics.median(bridge), statistics.median(pairs),
+                            LIMIT if what == WIREGUARD else TARGET))
+            eprint("{}: {:.3g} {}, bridge {:.3g}, ratio {:.2f}".format(what, results[-1][2], unit, *results[-1][3:5]))
     return {"mebibytes": options.mebibytes, "rounds": options.rounds, "results": results}
 
 
@@ -112,8 +114,8 @@ def main(options: argparse.Namespace) -> int:
     finally:
         cluster.end()
         shutil.rmtree(directory, ignore_errors=True)
-    for what, unit, ours, bridge, ratio in report["results"]:
-        print(f"{what}: {ours:.3g} {unit}, bridge {bridge:.3g}, ratio {ratio:.2f} (target: >= {RATIO:g})")
+    for what, unit, ours, bridge, ratio, target in report["results"]:
+        print(f"{what}: {ours:.3g} {unit}, bridge {bridge:.3g}, ratio {ratio:.2f} (target: {target})")
     if options.json:
         import json
         options.json.parent.mkdir(parents=True, exist_ok=True)

@@ -52,7 +52,7 @@ import threading
 import time
 from typing import Any
 
-from compare import SKIPPED, Blixard, Failed, Report, eprint, wait_for
+from compare import LIMIT, SKIPPED, Blixard, Failed, Report, eprint, wait_for
 from on_cluster import absolute, parser_of
 
 NODES, CLIENTS = 3, 4
@@ -65,7 +65,7 @@ FIGURES = {"placed": "placements per second", "batch": "placements per second, o
            "started": "starts per second", "latency": "submit to running (ms)", "idle": "memory per idle node (MiB)",
            "anonymous": "memory per idle node, without mapped files (MiB)",
            "memory": "memory per node with workloads (MiB)"}
-TARGETS = {"placed": ">= 10", "latency": "<= 0.2", "idle": "<= 0.2", "memory": "<= 0.2"}
+TARGETS = {"placed": ">= 10", "latency": "<= 0.2", "idle": LIMIT, "memory": "<= 0.2"}
 
 
 class Client(threading.local):

@@ -9,7 +9,7 @@ import re
 import sys
 
 import table
-from compare import Report
+from compare import LIMIT, Report
 
 README = pathlib.Path(__file__).resolve().parents[1] / "README.md"
 BASELINES = {"ordinary": "", "etcd": "etcd: ", "floor": "floor: "}
@@ -27,7 +27,7 @@ def number(value: float | None, unit: str = "") -> str:
 
 
 def target_in_words(row: Report) -> str:
-    if not row.get("target"):
+    if row.get("target") in (None, LIMIT):
         return ""
     relation, limit, *times = row["target"].split()
     what = "ratio " if times else ""
@@ -35,13 +35,16 @@ def target_in_words(row: Report) -> str:
     return f"{what}at {'least' if relation == '>=' else 'most'} {number(float(limit), unit)}"
 
 
+def verdict(row: Report) -> str:
+    return LIMIT if row.get("target") == LIMIT else {None: "", True: "met", False: "**missed**"}[row.get("met")]
+
+
 def cells(row: Report) -> dict[str, str]:
     baseline = [name + number(row[key], row["unit"]) for key, name in BASELINES.items() if row.get(key) is not None]
     return {"Measurement": re.sub("^ +", "… ", row["metric"]), "Blixard": number(row["ours"], row["unit"]),
             "Baseline": ", ".join(baseline), "Ratio": number(row.get("ratio")),
             "CPU time of each": ", ".join(number(us, "us") for us in row.get("cpu_us", ())),
-            "Target": target_in_words(row),
-            "Result": {None: "", True: "met", False: "**missed**"}[row.get("met")]}
+            "Target": target_in_words(row), "Result": verdict(row)}
 
 
 def markdown(rows: list[Report]) -> str:

@@ -24,6 +24,12 @@ class WriteResults(unittest.TestCase):
     def test_empty_columns_are_left_out(self):
         self.assertIn("| Measurement | Blixard | Target | Result |\n", with_results(TEXT, "a", [DELAY]))
 
+    def test_a_result_at_a_limit_has_no_target_and_is_neither_met_nor_missed(self):
+        rows = list(table.metric_rows({"results": [("memory", 0.3, table.LIMIT), ("rate", 8, ">= 10")]}))
+        self.assertEqual([row["met"] for row in rows], [None, False])
+        self.assertIn("| memory | 0.3 | | limit |\n| rate | 8 | at least 10 | **missed** |\n",
+                      with_results(TEXT, "a", rows))
+
     def test_a_missing_result_or_place_is_an_error(self):
         self.assertRaisesRegex(ValueError, "no result for: puts", with_results, TEXT, "a", [{**RATE, "ours": None}])
         self.assertRaisesRegex(ValueError, "results of c", with_results, TEXT, "c", [RATE])
