@@ -234,8 +234,8 @@ class load {
   std::uniform_real_distribution<double> read_distribution_{0, 1};
   pb::Command put_;
   pb::Query get_;
-  std::string letters_;     // the longest value
-  std::uint64_t puts_ = 0;  // started so far
+  std::string letters_;                                          // the longest value
+  std::uint64_t puts_ = 0;                                       // started so far
   std::vector<std::pair<std::uint64_t, std::uint32_t>> paused_;  // resume time and client
   std::vector<operation> operations_;
   std::vector<std::uint32_t> free_slots_;

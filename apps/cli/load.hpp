@@ -24,12 +24,12 @@ struct load_options {
   std::vector<endpoint> addresses;
   client::options connect_options;  // its addresses and lanes are overridden
   std::size_t clients = 64;
-  std::size_t connections = 1;  // shared by the clients, spread over the addresses
+  std::size_t connections = 1;        // shared by the clients, spread over the addresses
   std::size_t value_bytes_min = 256;  // each put draws its value's size from this range
   std::size_t value_bytes_max = 256;
   std::size_t keys = 10'000;
   bool fill = false;  // excludes `reads` and `rate`
-  double reads = 0;  // fraction of operations that are gets
+  double reads = 0;   // fraction of operations that are gets
   bool stale = false;
   std::uint64_t duration_ms = 10'000;
   double rate = 0;  // operations per second; 0 means a closed loop

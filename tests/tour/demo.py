@@ -26,7 +26,7 @@ SETTINGS = {"BLIXARD_BACKEND": "qemu", "BLIXARD_NETWORK": "off", "BLIXARD_MEMORY
             "BLIXARD_ELECTION_MIN_MS": "2000", "BLIXARD_ELECTION_MAX_MS": "2500"}
 RECORDS_PER_STEP = 10
 LINES_MAX = 16
-HOT_PATHS = "AREA|without a lock|writes of the status|allocations per frame|entries applied|per sync|peer: hit"
+HOT_PATHS = "AREA|without a lock|status page|allocations per frame|per sync|peer: hit"
 
 
 def say(text: str, style: str = "") -> None:

@@ -161,9 +161,9 @@ class HotPaths(Case):
         cluster = self.cluster(1)
         self.put(cluster[0], 10)
         rows = {r["what"]: r["value"] for r in cluster[0].ok("hotpaths")["hotpaths"]}
-        self.assertGreater(rows["entries applied"], 9)
+        self.assertGreater(rows["entries per sync"], 0)
         self.assertIsNotNone(rows["heap allocations per frame"])
-        self.assertIsNotNone(rows["encodes here per entry (a client's: 0)"])
+        self.assertGreater(rows["mean time to apply a batch"], 0)
 
 
 if __name__ == "__main__":

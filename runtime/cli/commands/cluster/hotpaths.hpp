@@ -24,6 +24,7 @@ struct hotpath_row {
   std::string_view what;  // identifies the row in JSON, and must not change
   std::span<const std::string_view> numerator;
   std::span<const std::string_view> denominator;
+  std::string_view good;        // completes "A good value is"; a row without an answer helps nobody
   std::string_view label = {};  // replaces `what` in the text output, unless it is empty
 };
 

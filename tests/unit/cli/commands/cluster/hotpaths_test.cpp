@@ -24,16 +24,15 @@ TEST(hotpaths, a_name_matches_all_its_series_but_not_longer_names) {
                                           "blixard_router_sent_total{class=\"low\"} 4",
                                           "blixard_router_sent_total_more 100",
                                           "not a sample",
-                                          "blixard_net_write_calls_total 2"};
+                                          "blixard_pool_block_allocations_total 14"};
   const auto s = read_samples(lines);
   EXPECT_EQ(s.size(), 4u);
-  EXPECT_EQ(value_of(s, "frames sent"), 7.0);
-  EXPECT_EQ(value_of(s, "frames per write call"), 3.5);
+  EXPECT_EQ(value_of(s, "heap allocations per frame"), 2.0);
 }
 
 TEST(hotpaths, a_ratio_without_samples_has_no_value) {
   EXPECT_EQ(value_of({}, "placement: hit rate"), std::nullopt);
-  EXPECT_EQ(value_of({}, "frames sent"), 0.0);
+  EXPECT_EQ(value_of({}, "frames dropped"), 0.0);
   EXPECT_NE(hotpaths_text({}).find("hit rate"), std::string::npos);
 }
 
@@ -46,7 +45,6 @@ TEST(hotpaths, each_cache_has_a_separate_hit_rate) {
                                           "blixard_cache_misses_total{cache=\"peer\"} 1"};
   const auto s = read_samples(lines);
   EXPECT_EQ(value_of(s, "placement: hit rate"), 0.0);
-  EXPECT_EQ(value_of(s, "placement: hits by what had changed"), std::nullopt);
   EXPECT_EQ(value_of(s, "summary: hit rate"), 0.9);
   EXPECT_EQ(value_of(s, "peer: hit rate"), 0.5);
 }
@@ -69,7 +67,15 @@ TEST(hotpaths, latencies_are_means_and_are_shown_with_a_unit) {
   const samples s{{"blixard_wal_fsync_duration_seconds_sum", 1.0},
                   {"blixard_wal_fsync_duration_seconds_count", 4}};
   EXPECT_EQ(value_of(s, "mean time of a sync of this node's log"), 0.25);
-  EXPECT_NE(hotpaths_text(s).find(" 250ms\n"), std::string::npos);
+  EXPECT_NE(hotpaths_text(s).find(" 250ms  below 25ms\n"), std::string::npos);
+}
+
+TEST(hotpaths, every_row_says_what_is_good) {
+  const auto text = hotpaths_text({});
+  for (const auto& row : hotpath_rows()) {
+    EXPECT_FALSE(row.good.empty()) << row.what;
+    EXPECT_TRUE(text.contains("  " + std::string(row.good) + "\n")) << row.what;
+  }
 }
 
 }  // namespace
