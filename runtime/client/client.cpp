@@ -143,7 +143,7 @@ class client::impl {
 
   /// Waits up to `wait_ms` (-1 for no limit) for events, and processes them.
   void process(int wait_ms) {
-    std::array<epoll_event, 64> events;
+    std::array<epoll_event, 256> events;
     const int n =
         ::epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), wait_ms);
     for (int i = 0; i < n; ++i) handle_event(events[static_cast<std::size_t>(i)]);
@@ -434,15 +434,18 @@ class client::impl {
     auto& lane = lane_of(i);
     auto& r = routes_[i];
     if (lane.state() == lane_state::ready) {
-      r.tries_left = 0;
-      r.rounds = 0;
-      forget_failures(r);
-      r.deadline_ns = never;
-      for (const auto id : std::exchange(r.waiting, {}))
-        if (auto* s = find(id)) append(*s, monotonic_ns());
+      if (std::exchange(r.deadline_ns, never) != never) {  // it has just connected
+        r.tries_left = 0;
+        r.rounds = 0;
+        r.failures.clear();
+        forget_failures(r);
+      }
+      for (; !r.waiting.empty(); r.waiting.pop_front())
+        if (auto* s = find(r.waiting.front())) append(*s, monotonic_ns());
       if (lane.wants_flush())
         if (auto ok = lane.flush(); !ok) on_connection_lost(r.link, ok.error());
     }
+    if (r.waiting.empty()) return;
     std::erase_if(r.waiting, [this](call_id id) { return find(id) == nullptr; });
     if (lane.state() == lane_state::idle && !r.waiting.empty()) connect(i);
   }

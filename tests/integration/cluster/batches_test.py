@@ -7,7 +7,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, TIMEOUT, Case, eventually, main  # noqa: E402
+from harness import BIN, TIMEOUT, Case, Cluster, eventually, main  # noqa: E402
 from hotpath_test import metrics_of  # noqa: E402
 from permissions_test import RolesCase  # noqa: E402
 from released import RELEASED, needs_release  # noqa: E402
@@ -97,7 +97,8 @@ class UnderLoad(Case):
 
     @needs_release
     def test_versions_keep_rising_and_digests_stay_equal_during_an_update(self):
-        cluster = self.cluster(0)
+        cluster = Cluster(self.directory, ["--backend", "process"])
+        self.clusters.append(cluster)
         cluster.program = RELEASED
         for _ in range(3):
             cluster.add()
