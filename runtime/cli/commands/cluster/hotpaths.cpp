@@ -23,6 +23,7 @@ constexpr std::array gets = {name{"blixard_pool_gets_total"}};
 constexpr std::array dropped = {name{"blixard_router_dropped_total"}};
 
 constexpr std::array written = {name{"blixard_wal_records_total"}};
+constexpr std::array commands = {name{"blixard_raft_proposals_total{outcome=\"applied\"}"}};
 constexpr std::array syncs = {name{"blixard_wal_syncs_total"}};
 constexpr std::array sync_waits = {name{"blixard_wal_sync_waits_total"}};
 constexpr std::array rounds = {name{"blixard_raft_read_rounds_total"}};
@@ -59,7 +60,9 @@ constexpr std::array measured_paths = {
                 "near 0 with small values"},
     hotpath_row{"routing", "buffer pool misses per buffer", misses, gets, "near 0"},
     hotpath_row{"routing", "frames dropped", dropped, {}, "0 unless a connection was lost"},
-    hotpath_row{"raft", "entries per sync", written, syncs, "above 1 with many writers"},
+    hotpath_row{"raft", "commands per sync, as the leader", commands, syncs,
+                "above 1 with many writers"},
+    hotpath_row{"raft", "entries per sync", written, syncs, "near 1 or above; puts share one"},
     hotpath_row{"raft", "syncs waited for per entry", sync_waits, written, "at most 1.5"},
     hotpath_row{"raft", "reads per quorum round", index_reads, rounds, "above 1 with many readers"},
     hotpath_row{"caches", "placement: hit rate", placement_hits, placement_lookups,
