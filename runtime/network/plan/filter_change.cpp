@@ -102,12 +102,17 @@ class difference {
     }
     for (const auto& [name, current] : to.chains)
       if (!change_chain(from, name, current)) return false;
-    for (const auto& [name, previous] : from.chains)
-      if (!to.chains.contains(name))
-        deletions_ += command("flush chain", name) + "\n" + command("delete chain", name) + "\n";
+    // Rules refer to sets and chains, and maps refer to chains.
+    std::string old_chains;
+    for (const auto& [name, previous] : from.chains) {
+      if (to.chains.contains(name)) continue;
+      deletions_ += command("flush chain", name) + "\n";
+      old_chains += command("delete chain", name) + "\n";
+    }
     for (const auto& [name, previous] : from.sets)
       if (!to.sets.contains(name))
         deletions_ += command("delete " + std::string{previous.kind}, name) + "\n";
+    deletions_ += old_chains;
     return true;
   }
 

@@ -48,6 +48,18 @@ TEST(filter_change, an_added_rule_rewrites_its_chain_and_adds_its_set) {
             "delete set ip blixard s1\n");
 }
 
+TEST(filter_change, deletes_a_chain_after_everything_that_refers_to_it) {
+  const auto with = [](const std::string& objects) {
+    return "table ip blixard {\n" + objects + "}\n";
+  };
+  EXPECT_EQ(
+      filter_change(with("  map m { type ipv4_addr : verdict; elements = { 10.77.0.2 : jump a } }\n"
+                         "  chain a {\n  }\n  chain b {\n    jump a\n    ip saddr vmap @m\n  }\n"),
+                    with("")),
+      "flush chain ip blixard a\nflush chain ip blixard b\ndelete map ip blixard m\n"
+      "delete chain ip blixard a\ndelete chain ip blixard b\n");
+}
+
 TEST(filter_change, sends_the_full_table_for_any_other_difference) {
   auto other = old_table;
   other.replace(other.find("10.77.0.0/16"), 12, "10.78.0.0/16");
