@@ -12,6 +12,7 @@
 #include "runtime/base/text/hex.hpp"
 #include "runtime/guard/shared/tap.hpp"
 #include "runtime/network/plan/nft_text.hpp"
+#include "runtime/network/plan/rule_index.hpp"
 #include "runtime/network/plan/vm_selectors.hpp"
 #include "runtime/state/rules/network/firewall_rules.hpp"
 #include "runtime/state/rules/network/lans.hpp"
@@ -194,25 +195,22 @@ class bridge_table {
             "ip6 " + s.peer_address + " @" + set + "_6"};
   }
 
-  std::vector<std::string> peer_matches(const side& s, const pb::Rule& rule) {
-    if (rule.from_addresses().empty()) return peer_matches(s, selectors_.peers_of(rule));
-    std::vector<std::string> out;
-    for (const bool is_6 : {false, true})
-      if (const auto prefix = state::peer_prefix(rule, all_.range6(), is_6))
-        out.push_back((is_6 ? "ip6 " : "ip ") + s.peer_address + " " + prefix_text(*prefix));
-    return out;
-  }
-
-  std::string rule_lines(const side& s, bool is_deny) {
-    std::string out;
+  rule_index::text rules_of(const side& s, bool is_deny) {
+    rule_index index{{.chain = s.chain + (is_deny ? "_deny" : "_allow"),
+                      .own_field = s.own_link,
+                      .peer_side = s.peer_address,
+                      .icmp = "{ icmp, " + std::string{icmp6_protocol} + " }",
+                      .verdict = is_deny ? "drop" : "accept"}};
     for (const auto& rule : rules_) {
       if (rule->outbound() != s.outbound || rule->deny() != is_deny) continue;
-      for (const auto& peer : peer_matches(s, *rule))
-        out += line(s.own_link + " @" + selectors_.protected_by(*rule) + " " + peer + " " +
-                    port_match(*rule, "{ icmp, " + std::string{icmp6_protocol} + " }") +
-                    (is_deny ? "drop" : "accept"));
+      if (rule->from_addresses().empty())
+        for (const auto& peers : peer_matches(s, selectors_.peers_of(*rule)))
+          index.add(selectors_.protected_by(*rule), peers, *rule);
+      for (const bool is_6 : {false, true})
+        if (const auto prefix = state::peer_prefix(*rule, all_.range6(), is_6))
+          index.add(selectors_.protected_by(*rule), *prefix, *rule);
     }
-    return out;
+    return index.str();
   }
 
   /// Returns the map from each VM to its network's policy, and the chains that it jumps to.
@@ -265,7 +263,9 @@ class bridge_table {
         line("ip saddr @hosts ip daddr . meta l4proto . th dport @served4 accept");
     const auto services = line("ip daddr . meta l4proto . th dport @served4 accept") +
                           line("ip6 daddr . meta l4proto . th dport @served6 accept");
-    return default_policies(s) +
+    const auto denied = rules_of(s, true);
+    const auto allowed = rules_of(s, false);
+    return default_policies(s) + denied.chains + allowed.chains +
            format_chain(
                s.chain,
                line("ether type { arp, 0x8035 } accept") + line("ether type != { ip, ip6 } drop") +
@@ -273,7 +273,7 @@ class bridge_table {
                    line("ip protocol igmp accept") +
                    line(s.own_link + " @arrivals " + tcp_continuation + " accept") +
                    (here_.supports_guest_limits ? limit : "") + (s.outbound ? "" : forwarded) +
-                   rule_lines(s, true) + (s.outbound ? "" : services) + rule_lines(s, false) +
+                   denied.lines + (s.outbound ? "" : services) + allowed.lines +
                    line(s.own_link + " vmap @" + s.chain + "_policy") + line("drop"));
   }
 

@@ -11,6 +11,8 @@
 // to_guest   A VM accepts replies, traffic from nodes and published ports, traffic that a rule
 //            allows, and what its network's policy allows.
 // from_guest The outbound rules and policies, if there are any.
+// allow_to_*, deny_to_*, deny_from_*
+//            The rules of one set of VMs (rule_index.hpp).
 // to_host, past_host, host_access
 //            A VM needs a rule to reach this host, or other hosts and NFS servers through it.
 // ports_in, ports_out, leaving, low_ports
@@ -32,6 +34,7 @@
 
 #include "runtime/network/plan/nft_text.hpp"
 #include "runtime/network/plan/plan.hpp"
+#include "runtime/network/plan/rule_index.hpp"
 
 namespace blixard::network {
 namespace {
@@ -67,18 +70,24 @@ class table {
   }
 
  private:
-  [[nodiscard]] std::string rules(bool outbound, bool is_deny) const {
-    const auto verdict = is_deny ? reject_verdict() : outbound ? "return" : "accept";
-    std::string out;
+  [[nodiscard]] rule_index::text rules(bool outbound, bool is_deny) const {
+    const std::string peer_side = outbound ? "daddr" : "saddr";
+    rule_index index{
+        {.chain = std::string{is_deny ? "deny" : "allow"} + (outbound ? "_from" : "_to"),
+         .own_field = family_.name + (outbound ? " saddr" : " daddr"),
+         .peer_side = peer_side,
+         .icmp = family_.icmp_protocol,
+         .verdict = is_deny    ? reject_verdict()
+                    : outbound ? "return"
+                               : "accept"}};
     for (const auto& w : policy_.rules) {
       if (w.rule->outbound() != outbound || w.rule->deny() != is_deny) continue;
-      const auto peer = w.peer_range ? prefix_text(*w.peer_range) : "@" + w.peers;
-      const auto own = "@" + w.own;
-      out += family_.expand("    IP saddr " + (outbound ? own : peer) + " IP daddr " +
-                            (outbound ? peer : own) + " ") +
-             port_match(*w.rule, family_.icmp_protocol) + verdict + "\n";
+      if (w.peer_range)
+        index.add(w.own, *w.peer_range, *w.rule);
+      else
+        index.add(w.own, family_.name + " " + peer_side + " @" + w.peers, *w.rule);
     }
-    return out;
+    return index.str();
   }
 
   [[nodiscard]] std::string reject_verdict() const {
@@ -359,11 +368,11 @@ class table {
       const auto begin = family_.expand("    IP saddr @" + w.own + " ct original IP daddr ") +
                          prefix_text(*w.peer_range) + " ";
       if (w.rule->ports().empty())
-        out += begin + port_match(*w.rule, family_.icmp_protocol) + "return\n";
+        out += begin + protocol_match(w.rule->protocol(), family_.icmp_protocol) + "return\n";
       // nft cannot read its own listing of a set of these ports.
       for (const auto& range : w.rule->ports())
         out += begin + "meta l4proto " + w.rule->protocol() + " ct original proto-dst " +
-               port_range_text(range) + " return\n";
+               port_range_text(range.first(), range.last()) + " return\n";
     }
     return out;
   }
@@ -372,17 +381,23 @@ class table {
     // The other nodes have applied the deny rules to the client's own address.
     const auto checked =
         family_.expand("    iifname @between IP saddr @nodes IP daddr @entered return\n");
+    const auto denied_in = rules(false, true);
+    const auto allowed_in = rules(false, false);
     auto out =
-        format_chain("denied", known("oifname", "return") + checked + rules(false, true)) +
+        denied_in.chains + allowed_in.chains +
+        format_chain("denied", known("oifname", "return") + checked + denied_in.lines) +
         format_chain("to_guest", known("oifname", "accept") + family_.expand(R"(    jump denied
     ct status dnat accept
     IP saddr @nodes accept
-)") + rules(false, false) + family_.expand("    IP daddr vmap @arriving\n    ") +
+)") + allowed_in.lines + family_.expand("    IP daddr vmap @arriving\n    ") +
                                      reject_verdict() + "\n");
     if (!policy_.filters_outbound) return out;
-    return out + format_chain("from_guest", known("iifname", "return") + rules(true, true) +
-                                                rules(true, false) +
-                                                family_.expand("    IP saddr vmap @departing\n"));
+    const auto denied_out = rules(true, true);
+    const auto allowed_out = rules(true, false);
+    return out + denied_out.chains + allowed_out.chains +
+           format_chain("from_guest", known("iifname", "return") + denied_out.lines +
+                                          allowed_out.lines +
+                                          family_.expand("    IP saddr vmap @departing\n"));
   }
 
   [[nodiscard]] std::string gateway_list() const {

@@ -31,19 +31,14 @@ std::string format_chain(const std::string& name, const std::string& rules) {
   return "  chain " + name + " {\n" + rules + "  }\n";
 }
 
-std::string port_range_text(const pb::PortRange& range) {
+std::string port_range_text(std::uint32_t first, std::uint32_t last) {
   // Some nft releases reject a range such as "80-80", and with it the whole table.
-  return std::to_string(range.first()) +
-         (range.last() == range.first() ? "" : "-" + std::to_string(range.last()));
+  return std::to_string(first) + (last == first ? "" : "-" + std::to_string(last));
 }
 
-std::string port_match(const pb::Rule& rule, const std::string& icmp) {
-  std::string ports;
-  for (const auto& range : rule.ports())
-    ports += (ports.empty() ? "" : ", ") + port_range_text(range);
-  if (!ports.empty()) return rule.protocol() + " dport { " + ports + " } ";
-  if (rule.protocol() == "any") return {};
-  return "meta l4proto " + (rule.protocol() == "icmp" ? icmp : rule.protocol()) + " ";
+std::string protocol_match(const std::string& protocol, const std::string& icmp) {
+  if (protocol == "any") return {};
+  return "meta l4proto " + (protocol == "icmp" ? icmp : protocol) + " ";
 }
 
 std::string block_metadata4(const host& here, const std::string& only) {

@@ -2,6 +2,7 @@
 // filter_change.hpp requires. Pure.
 #pragma once
 
+#include <cstdint>
 #include <set>
 #include <string>
 
@@ -26,10 +27,10 @@ template <class Elements, class Text>
 /// `rules` are complete lines.
 [[nodiscard]] std::string format_chain(const std::string& name, const std::string& rules);
 
-[[nodiscard]] std::string port_range_text(const pb::PortRange& range);
-/// Returns the match for a rule's protocol and ports, with a trailing space; empty for all traffic.
-/// `icmp` is the protocol, or the set of protocols, that "icmp" stands for.
-[[nodiscard]] std::string port_match(const pb::Rule& rule, const std::string& icmp);
+[[nodiscard]] std::string port_range_text(std::uint32_t first, std::uint32_t last);
+/// Returns the match for a rule's protocol, with a trailing space; empty for all traffic. `icmp` is
+/// the protocol, or the set of protocols, that "icmp" stands for.
+[[nodiscard]] std::string protocol_match(const std::string& protocol, const std::string& icmp);
 /// By number, because nft looks the name up in /etc/protocols, which a minimal host lacks.
 inline constexpr const char* icmp6_protocol = "58";
 /// Matches a TCP packet that cannot open a connection.

@@ -1,6 +1,6 @@
 // Groups VMs into nftables sets, one per selector that the rules use, such as "tenant shop,
-// tier=web". Rules share these sets, so a rule adds a line or a few to a table, and a VM adds one
-// element to the sets that select it. Pure.
+// tier=web". Rules share these sets, so a rule adds at most a few lines to a table, and a VM adds
+// one element to the sets that select it. Pure.
 #pragma once
 
 #include <cstdint>

@@ -5,7 +5,9 @@
 // firewall. One thread drives both ends of TCP connections between VMs on different hosts,
 // alternating between the sites. The counters are median ratios of speed per CPU time, with rules /
 // without: `stream` for bytes through one connection, and `connections` for opening and closing
-// connections. `host_protection` compares two sites without rules in the same way: one that
+// connections. The other rules differ in their port (`routed`, `bridge`), in their address and port
+// (`routed_addresses`), or in the label of their peers (`routed_labels`), which is the worst case.
+// `host_protection` compares two sites without rules in the same way: one that
 // protects its hosts, and one at the feature level before.
 #include <benchmark/benchmark.h>
 
@@ -22,12 +24,14 @@ namespace {
 
 constexpr int server_port = 80;
 
+enum class rules_differ : std::uint8_t { in_port, in_address, in_label };
+
 class site : lan_hosts {
  public:
   explicit site(std::uint32_t level = limits::level) : lan_hosts(level) {}
 
   /// Returns false if this kernel cannot enforce the rules.
-  bool build(const std::string& network, int rules) {
+  bool build(const std::string& network, int rules, rules_differ how) {
     SetUp();
     if (network == "lan" && !has_bridge_firewall()) return false;
     if (rules != 0)
@@ -36,7 +40,7 @@ class site : lan_hosts {
     server_ = boot("server", 2, "--label role=server --network " + network).nics(0).address();
     for (int i = 1; i < rules; ++i)
       ok("rule create r" + std::to_string(i) + " --to role=server --port " +
-         std::to_string(2000 + i) + " --from-address " + client_);
+         std::to_string(1999 + 2 * i) + peers_of_rule(i, i == 1 ? rules_differ::in_port : how));
     if (rules != 0) ok("rule create z --to role=server --port 80 --from-address " + client_);
     send_state();
     prober probes;
@@ -69,6 +73,13 @@ class site : lan_hosts {
  private:
   void TestBody() override {}
 
+  [[nodiscard]] std::string peers_of_rule(int number, rules_differ how) const {
+    if (how == rules_differ::in_label) return " --from role=r" + std::to_string(number);
+    if (how == rules_differ::in_port) return " --from-address " + client_;
+    return " --from-address 198.18." + std::to_string(number / 100) + "." +
+           std::to_string(number % 100 * 2);
+  }
+
   [[nodiscard]] std::pair<unique_fd, unique_fd> connect() const {
     unique_fd client{::socket(AF_INET, SOCK_STREAM, 0)};
     const linger reset{1, 0};  // leaves no connection in TIME_WAIT
@@ -89,11 +100,11 @@ double cpu_time_of(const site& where, void (site::*work)() const) {
   return static_cast<double>(std::clock() - start);
 }
 
-void compare_sites(benchmark::State& run, const std::string& network, int rules,
+void compare_sites(benchmark::State& run, const std::string& network, int rules, rules_differ how,
                    std::uint32_t baseline_level) {
   site without{baseline_level};
   site with;
-  if (::geteuid() != 0 || !without.build(network, 0) || !with.build(network, rules)) {
+  if (::geteuid() != 0 || !without.build(network, 0, how) || !with.build(network, rules, how)) {
     run.SkipWithError("needs root, and a kernel with this firewall");
     return;
   }
@@ -110,15 +121,18 @@ void compare_sites(benchmark::State& run, const std::string& network, int rules,
   }
 }
 
-void thousand_rules(benchmark::State& run, const std::string& network) {
-  compare_sites(run, network, 1000, limits::level);
+void thousand_rules(benchmark::State& run, const std::string& network, rules_differ how) {
+  compare_sites(run, network, 1000, how, limits::level);
 }
 void host_protection(benchmark::State& run) {
-  compare_sites(run, "default", 0, host_protection_level - 1);
+  compare_sites(run, "default", 0, {}, host_protection_level - 1);
 }
 BENCHMARK(host_protection)->Iterations(45);
-BENCHMARK_CAPTURE(thousand_rules, bridge, "lan")->Iterations(15);
-BENCHMARK_CAPTURE(thousand_rules, routed, "default")->Iterations(15);
+BENCHMARK_CAPTURE(thousand_rules, bridge, "lan", rules_differ::in_port)->Iterations(15);
+BENCHMARK_CAPTURE(thousand_rules, routed, "default", rules_differ::in_port)->Iterations(15);
+BENCHMARK_CAPTURE(thousand_rules, routed_addresses, "default", rules_differ::in_address)
+    ->Iterations(15);
+BENCHMARK_CAPTURE(thousand_rules, routed_labels, "default", rules_differ::in_label)->Iterations(15);
 
 }  // namespace
 }  // namespace blixard::lan_tests

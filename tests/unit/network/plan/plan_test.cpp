@@ -230,7 +230,7 @@ TEST_F(host_plan, ipv6_uses_the_same_paths_if_both_hosts_have_it) {
     ASSERT_EQ(f.run(shut).error(), 0U);
   }
   const auto ruled = plan_for(all(), here).filter;
-  const std::string begin = "ip6 saddr fdc2:53d6:5d45::a4d:3/128 ip6 daddr @s[0-9a-f]+ ";
+  const std::string begin = "ip6 daddr @s[0-9a-f]+ ip6 saddr . fdc2:53d6:5d45::a4d:3/128 . ";
   EXPECT_THAT(ruled, ContainsRegex(begin + "reject"));
   EXPECT_THAT(ruled, Not(ContainsRegex(begin + "accept")))
       << "an allow rule for an IPv4 address does not open IPv6";
@@ -313,8 +313,8 @@ TEST_F(host_plan, the_firewall_applies_on_the_vms_node_and_rules_open_it) {
   rule.add_ports()->set_first(80);
   rule.mutable_ports(0)->set_last(80);
   ASSERT_EQ(f.run(c).error(), 0U);
-  EXPECT_THAT(on(1).filter, HasSubstr("ip saddr " + set_with("10.77.0.4") + " ip daddr @s"));
-  EXPECT_THAT(on(1).filter, ContainsRegex("daddr @s[0-9a-f]+ tcp dport . 80 . accept"));
+  EXPECT_THAT(on(1).filter, ContainsRegex("ip daddr @s[0-9a-f]+ ip saddr " + set_with("10.77.0.4") +
+                                          " tcp dport . 80 . accept"));
   EXPECT_THAT(on(3).filter, Not(HasSubstr("dport { 80 }")))
       << "the rule applies to no VM on node 3";
 }
@@ -338,7 +338,7 @@ TEST_F(host_plan, rules_share_their_sets_of_vms) {
   EXPECT_LT(with.filter.size(), without.filter.size() + 999 * 120);
   add_rule(999, false);
   const auto change = ruleset_change(with.routed_rules(), on(1).routed_rules());
-  EXPECT_THAT(change, HasSubstr("dport { 1000 } accept"));
+  EXPECT_THAT(change, HasSubstr(" 998, 1000 } accept"));
   EXPECT_THAT(change, Not(HasSubstr("10.77."))) << "no VM address is sent again";
   EXPECT_THAT(change, Not(HasSubstr("delete")));
 }
