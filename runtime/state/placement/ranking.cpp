@@ -9,18 +9,15 @@
 #include "runtime/state/placement/feasibility.hpp"
 
 namespace blixard::state {
-namespace {
 
-bool can_advance(const pb::VmSpec& spec, const plan_options& o) noexcept {
+bool ranking::can_advance(const pb::VmSpec& spec, const plan_options& o) noexcept {
   return o.rejected_max == 0 && o.listed_max <= ranked_max / 2 && spec.ports().empty() &&
          spec.devices().empty() && spec.placement().spread().empty();
 }
 
-}  // namespace
-
 ranking::ranking(const inventory& in, const pb::VmSpec& spec, const plan_options& options)
     : version_(in.version),
-      spec_(std::make_unique<const pb::VmSpec>(spec)),
+      spec_(std::make_shared<const pb::VmSpec>(spec)),
       avoid_(options.avoid.begin(), options.avoid.end()),
       locations_(options.locations.begin(), options.locations.end()),
       options_(options),
@@ -38,6 +35,23 @@ ranking::ranking(const inventory& in, const pb::VmSpec& spec, const plan_options
   put_best_first(all, options_.listed_max);
   choose(all, options_.listed_max, *decision_);
 }
+
+ranking::ranking(const ranking& other)
+    : version_(other.version_),
+      spec_(other.spec_),
+      avoid_(other.avoid_),
+      locations_(other.locations_),
+      options_(other.options_),
+      is_round_robin_(other.is_round_robin_),
+      last_(other.last_),
+      decision_(std::make_unique<pb::Decision>(*other.decision_)),
+      fitting_(other.fitting_),
+      ranked_(other.ranked_),
+      bound_(other.bound_) {
+  options_.avoid = avoid_;
+  options_.locations = locations_;
+}
+
 ranking::~ranking() = default;
 
 std::size_t ranking::bytes() const {

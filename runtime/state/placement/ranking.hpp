@@ -55,8 +55,11 @@ class ranking {
   /// Scans all nodes. `decision()` then equals the result of `plan`.
   ranking(const inventory& in, const pb::VmSpec& spec, const plan_options& options);
   ~ranking();
-  ranking(const ranking&) = delete;
+  ranking(const ranking& other);
   ranking& operator=(const ranking&) = delete;
+
+  /// Returns false if advance() would fail for this request, whatever has changed.
+  [[nodiscard]] static bool can_advance(const pb::VmSpec& spec, const plan_options& o) noexcept;
 
   /// Returns the result of `plan` for the latest inventory. `advance` changes it.
   [[nodiscard]] const pb::Decision& decision() const noexcept { return *decision_; }
@@ -92,7 +95,7 @@ class ranking {
   [[nodiscard]] bool write_by_turn(std::size_t listed);
 
   log_index version_;  // the inventory's version
-  std::unique_ptr<const pb::VmSpec> spec_;
+  std::shared_ptr<const pb::VmSpec> spec_;
   std::vector<std::uint64_t> avoid_;      // storage for options_.avoid
   std::vector<std::uint64_t> locations_;  // storage for options_.locations
   plan_options options_;

@@ -277,6 +277,8 @@ void fleet::put_vm(pb::Vm vm) {
 }
 
 void fleet::count_as(const pb::Vm& old, const pb::Vm& now) {
+  remember(old);
+  remember(now);
   charge(old, sign::minus);
   charge(now, sign::plus);
 }

@@ -2,7 +2,8 @@
 // failed node's VMs.
 //
 // The arguments are the numbers of nodes and VMs. No VM has a disk, so every node is a candidate
-// for every VM, which is the worst case.
+// for every VM. The VMs have four sizes. In `whole_survey_of_spread_vms` they are spread over
+// zones, so that each placement scans all nodes, which is the worst case.
 #include <benchmark/benchmark.h>
 
 #include <algorithm>
@@ -24,7 +25,7 @@ void apply_command(machine& sm, const pb::Command& c) {
             to_slice(principal::of_node(node_id{UINT64_MAX}).signs(c))});
 }
 
-machine cluster_of(const benchmark::State& state) {
+machine cluster_of(const benchmark::State& state, bool is_spread = false) {
   const auto nodes = static_cast<std::uint64_t>(state.range(0));
   machine sm;
   pb::Command c;
@@ -46,6 +47,11 @@ machine cluster_of(const benchmark::State& state) {
     create.mutable_spec()->set_name("vm" + std::to_string(i));
     create.mutable_spec()->set_vcpus(static_cast<std::uint32_t>(1 + i / nodes % 4));
     create.mutable_spec()->set_priority(static_cast<std::uint32_t>(i * 7 % 1000));
+    if (is_spread) {
+      auto& placement = *create.mutable_spec()->mutable_placement();
+      placement.set_anti_affinity_group("group" + std::to_string(i / 10));
+      placement.set_spread("zone");
+    }
     create.mutable_decision()->set_node(1 + i % nodes);
     apply_command(sm, c);
   }
@@ -53,9 +59,8 @@ machine cluster_of(const benchmark::State& state) {
 }
 
 /// The whole check. It runs on the planner, which does other work between steps.
-void whole_survey(benchmark::State& state) {
+void measure_survey(benchmark::State& state, const machine& sm) {
   using clock = std::chrono::steady_clock;
-  const auto sm = cluster_of(state);
   clock::duration longest{};
   for (auto _ : state) {
     survey all{sm.for_hosts(), sm.applied_index()};
@@ -71,7 +76,15 @@ void whole_survey(benchmark::State& state) {
   }
   state.counters["longest_step_us"] = std::chrono::duration<double, std::micro>(longest).count();
 }
+void whole_survey(benchmark::State& state) { measure_survey(state, cluster_of(state)); }
+void whole_survey_of_spread_vms(benchmark::State& state) {
+  measure_survey(state, cluster_of(state, true));
+}
 BENCHMARK(whole_survey)->Args({10, 100})->Args({1'000, 10'000})->Unit(benchmark::kMillisecond);
+BENCHMARK(whole_survey_of_spread_vms)
+    ->Args({10, 100})
+    ->Args({1'000, 10'000})
+    ->Unit(benchmark::kMillisecond);
 
 /// The part that runs on the I/O loop for each `cluster status`.
 void survey_in_a_status(benchmark::State& state) {

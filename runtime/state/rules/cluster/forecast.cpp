@@ -61,8 +61,10 @@ bool gets_a_node(const pb::Fate& outcome) noexcept {
   return outcome.what() == pb::Fate::STARTS || outcome.what() == pb::Fate::MOVES;
 }
 
-forecast::forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms)
-    : simulation_(nodes), query_(std::move(question)) {
+forecast::forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms,
+                   shared_rankings* shared)
+    : simulation_(nodes), shared_(shared), query_(std::move(question)) {
+  simulation_.begin_next_version();
   std::ranges::sort(vms, {}, [](const vm_ptr& vm) { return pending_position::of(*vm); });
   vms_.resize(vms.size());
   for (std::size_t i = 0; i < vms.size(); ++i) vms_[i].was = std::move(vms[i]);
@@ -155,7 +157,7 @@ void forecast::start(subject& vm) {
   auto options = best_candidate_only;
   // Do not suggest bringing the failed node back.
   if (vm.lost_node) options.leaves = node_id{vm.was->node()};
-  const auto decision = plan_pending_vm(simulation_.nodes(), vm.now(), options);
+  const auto decision = plan_pending_vm(simulation_.nodes(), vm.now(), options, shared_);
   if (decision.node() == 0 ||
       usability_of(simulation_.nodes(), vm.now(), node_id{decision.node()}) ==
           pb::Disk::POOL_UNAVAILABLE) {

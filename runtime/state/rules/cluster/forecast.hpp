@@ -30,8 +30,10 @@ inline constexpr int what_if_max_nodes = 1000;
 class forecast {
  public:
   /// `vms` holds every VM for which concerns() is true or that should return. Precondition: all
-  /// nodes named in the query exist.
-  forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms);
+  /// nodes named in the query exist. If given, `shared` must start from `nodes` and outlive the
+  /// forecast.
+  forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms,
+           shared_rankings* shared = nullptr);
 
   /// Returns true if the scenario can affect the VM. The query's node lists must be sorted.
   [[nodiscard]] static bool concerns(const pb::WhatIf& question, const pb::Vm& vm);
@@ -78,6 +80,7 @@ class forecast {
   [[nodiscard]] pb::Fate without_node(const subject& vm, const pb::Decision& verdict) const;
 
   simulated_nodes simulation_;
+  shared_rankings* const shared_;
   const pb::WhatIf query_;
   std::vector<subject> vms_;                // by priority
   std::vector<prediction> stuck_replicas_;  // replicas that cannot leave their node

@@ -12,6 +12,7 @@
 #include "runtime/state/core/usability.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/placement/shared_rankings.hpp"
 #include "runtime/state/rules/vm/firmware.hpp"
 
 namespace blixard::state {
@@ -26,7 +27,8 @@ void mark_replica_in_sync(pb::Vm& vm, std::uint64_t node) {
 
 }  // namespace
 
-pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm, plan_options options) {
+pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm, plan_options options,
+                             shared_rankings* shared) {
   std::vector<std::uint64_t> avoided{options.avoid.begin(), options.avoid.end()};
   for (const auto node : gave_up(vm)) {
     std::erase(avoided, node);
@@ -36,7 +38,8 @@ pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm, plan_options
   options.resident = reserved_node_of(vm);
   const auto locations = preferred_locations(in, vm, options);
   options.locations = locations;
-  auto out = plan(in, vm.spec(), options);
+  auto out =
+      shared != nullptr ? shared->plan(in, vm.spec(), options) : plan(in, vm.spec(), options);
   if (out.node() != 0 || !vm.outgrown()) return out;
   // If an oversized VM fits nowhere, running with its previous spec is better than not running
   // (vm_set.hpp).

@@ -15,16 +15,22 @@
 
 namespace blixard::state {
 
+class shared_rankings;
+
 /// Chooses a node for a pending VM, as applying the entry would. `options` controls how many nodes
-/// the decision lists, and may name further nodes to avoid.
+/// the decision lists, and may name further nodes to avoid. `shared` only saves time.
 [[nodiscard]] pb::Decision plan_pending_vm(const inventory& in, const pb::Vm& vm,
-                                           plan_options options);
+                                           plan_options options, shared_rankings* shared = nullptr);
 
 class simulated_nodes {
  public:
   explicit simulated_nodes(const inventory& nodes) : nodes_(nodes) {}
 
   [[nodiscard]] const inventory& nodes() const noexcept { return nodes_.inventory(); }
+
+  /// Records the following changes under the next version, as shared_rankings requires. A decision
+  /// with that version must not be proposed, because a real entry can get the same one.
+  void begin_next_version() noexcept { nodes_.begin(nodes().version.next(), nullptr); }
 
   /// Adds a node with the given id.
   void add(node_id id, const pb::WhatIf::NewNode& wanted);

@@ -6,6 +6,7 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/state/core/list_chunks.hpp"
 #include "runtime/state/core/majority.hpp"
+#include "runtime/state/placement/shared_rankings.hpp"
 
 namespace blixard::state {
 namespace {
@@ -19,7 +20,10 @@ bool is_bound_on_purpose(const forecast::prediction& o) {
 }  // namespace
 
 survey::survey(const host_view& of, log_index index)
-    : vms_(of.vms), nodes_(of.nodes), index_(index) {}
+    : vms_(of.vms),
+      nodes_(of.nodes),
+      index_(index),
+      rankings_(std::make_shared<shared_rankings>(nodes_)) {}
 
 bool survey::is_current_for(const host_view& state) const noexcept {
   return vms_ == state.vms && nodes_->version == state.nodes->version;
@@ -35,11 +39,14 @@ bool survey::proceed() {
     return true;
   }
   const auto next = by_node_.upper_bound(failing_);
-  if (next == by_node_.end()) return false;
+  if (next == by_node_.end()) {
+    rankings_.reset();
+    return false;
+  }
   failing_ = next->first;
   pb::WhatIf question;
   question.add_fail(failing_.value());
-  forecast_.emplace(*nodes_, std::move(question), std::move(next->second.vms));
+  forecast_.emplace(*nodes_, std::move(question), std::move(next->second.vms), rankings_.get());
   return true;
 }
 

@@ -2,15 +2,16 @@
 // tolerate the failure of any one node. For each node that has VMs, it computes the forecast
 // (forecast.hpp) for the failure of that node alone. `cluster status` shows the result.
 //
-// Each VM is on one node and is therefore placed once. A survey costs one scan of the nodes per
-// diskless VM, and almost nothing per VM with a disk. It is computed in steps from copies of the
-// tables, and its result is shown until a newer one is available.
+// Each VM is on one node and is therefore placed once. The forecasts share their rankings of the
+// nodes (shared_rankings.hpp), so most placements score only a few nodes. A survey is computed in
+// steps from copies of the tables, and its result is shown until a newer one is available.
 #pragma once
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -64,7 +65,8 @@ class survey {
   std::optional<vm_id> next_vm_ =
       vm_id{};  // where group_vms_by_node() resumes; empty once it is done
   std::map<node_id, node_result> by_node_;
-  node_id failing_;  // the node of the current forecast
+  std::shared_ptr<shared_rankings> rankings_;  // null once the survey is complete
+  node_id failing_;                            // the node of the current forecast
   std::optional<forecast> forecast_;
   std::size_t stored_count_ = 0;
   std::uint64_t without_reserve_ = 0;

@@ -16,10 +16,12 @@
 #include "runtime/consensus/controllers/placement_controller.hpp"
 #include "runtime/consensus/member/start_order.hpp"
 #include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/placement/shared_rankings.hpp"
 #include "runtime/state/rules/cluster/survey.hpp"
 #include "runtime/state/rules/vm/start_after.hpp"
 #include "tests/unit/state/helpers.hpp"
 #include "tests/unit/state/named_disks.hpp"
+#include "tests/unit/tier.hpp"
 
 namespace blixard::state {
 namespace {
@@ -192,9 +194,9 @@ TEST(node_failure, priority_also_holds_for_more_vms_than_one_tick_places) {
 }
 
 /// Fills a cluster with VMs that have random sizes, priorities, placement rules, disks and ports.
-void fill_at_random(planning_cluster& c, std::mt19937& generator) {
+void fill_at_random(planning_cluster& c, std::mt19937& generator, int vms = 30) {
   const auto below = [&](unsigned n) { return generator() % n; };
-  for (int i = 0; i < 30; ++i) {
+  for (int i = 0; i < vms; ++i) {
     auto spec = fixture::spec_of("vm" + std::to_string(i));
     spec.set_vcpus(static_cast<std::uint32_t>(1 + below(6)));
     spec.set_priority(static_cast<std::uint32_t>(below(3) * 400));
@@ -242,6 +244,64 @@ TEST(node_failure, real_failovers_match_the_reserve_and_the_plan) {
   }
   EXPECT_GT(waited, 50U);
   EXPECT_GT(started, 50U);
+}
+
+/// Expects that each node's failure has the same outcomes with shared rankings as with scans.
+/// Returns the number of VMs that start.
+std::size_t compare_with_scans(const planning_cluster& c) {
+  const auto nodes = c.sm.inventory();
+  std::map<std::uint64_t, std::vector<vm_ptr>> by_node;
+  for (const auto& vm : c.sm.vms_after({}, 10'000))
+    if (vm->node() != 0) by_node[vm->node()].push_back(vm);
+  shared_rankings shared{nodes};
+  std::size_t started = 0;
+  for (const auto& [node, vms] : by_node) {
+    const auto outcomes = [&](shared_rankings* rankings) {
+      forecast failure{*nodes, from_text<pb::WhatIf>("fail: " + std::to_string(node)), vms,
+                       rankings};
+      while (failure.proceed()) {
+      }
+      std::string out;
+      for (const auto& one : failure.take()) {
+        out += one.outcome.ShortDebugString() + "\n";
+        if (rankings != nullptr && gets_a_node(one.outcome)) ++started;
+      }
+      return out;
+    };
+    EXPECT_EQ(outcomes(&shared), outcomes(nullptr)) << "node " << node;
+  }
+  return started;
+}
+
+TEST(node_failure, shared_rankings_give_the_same_outcomes_as_scans) {
+  std::size_t started = 0;
+  for (std::uint32_t seed = 1; seed <= (is_quick_tier() ? 12U : 400U) && !HasFailure(); ++seed) {
+    SCOPED_TRACE("seed " + std::to_string(seed));
+    std::mt19937 generator{seed};
+    // Some clusters have more nodes than a ranking keeps.
+    std::vector<std::uint64_t> vcpus(seed % 12 == 0 ? ranked_max + 20 : 5 + generator() % 20);
+    std::string zones;
+    for (auto& one : vcpus) {
+      one = (1 + generator() % 4) * (1 + seed % 3) * 8;  // a third of the clusters are about full
+      zones += static_cast<char>('a' + generator() % 3);
+    }
+    planning_cluster c{vcpus, zones};
+    if (seed % 2 == 0) c.run_text("cluster_level { level: " + std::to_string(limits::level) + " }");
+    fill_at_random(c, generator, 100);
+    started += compare_with_scans(c);
+    c.node_down(1 + seed % 5);
+    c.lead();
+    started += compare_with_scans(c);
+  }
+  EXPECT_GT(started, 500U);
+}
+
+TEST(node_failure, vms_of_more_shapes_than_are_shared_are_placed_in_the_same_way) {
+  planning_cluster c{std::vector<std::uint64_t>(24, 64)};
+  const auto vms = shared_rankings::shapes_max + 50;
+  for (std::size_t i = 0; i < vms; ++i)
+    c.must_create("vm" + std::to_string(i), "memory_bytes: " + std::to_string((64 + i) << 20U));
+  EXPECT_EQ(compare_with_scans(c), vms);
 }
 
 // ---------------------------------------------------------------- drains, new nodes
