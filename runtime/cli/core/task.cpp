@@ -19,7 +19,10 @@
 namespace blixard::cli {
 namespace {
 
-constexpr std::uint32_t wait_poll_ms = 100;    // for `wait vm`
+// `wait vm` pauses for a fraction of the time that it has waited, within these limits.
+constexpr std::uint32_t wait_poll_min_ms = 10;
+constexpr std::uint32_t wait_poll_max_ms = 100;
+constexpr std::uint32_t waited_per_pause = 16;
 constexpr std::uint32_t settle_poll_ms = 30;   // for `vm pause`, `vm suspend` and `vm resume`
 constexpr std::uint32_t follow_poll_ms = 300;  // for `vm logs --follow`
 constexpr std::uint32_t default_wait_ms = 60'000;
@@ -345,7 +348,9 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
     last_fix_ = r.answer && r.answer->has_vm() ? r.answer->vm().fix() : "";
   }
   const auto left = left_ms(now);
-  if (left > 1) return poll_after(std::min(wait_poll_ms, left - 1));
+  const auto pause_ms =
+      std::clamp((timeout_ms_ - left) / waited_per_pause, wait_poll_min_ms, wait_poll_max_ms);
+  if (left > 1) return poll_after(std::min(pause_ms, left - 1));
   auto text = typed_command_.args[0] + " is not " + (last_phase_ == wanted ? "healthy" : wanted) +
               " after " + format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000);
   if (!last_phase_.empty()) text += ", it is " + last_phase_;

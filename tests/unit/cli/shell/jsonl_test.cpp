@@ -315,8 +315,8 @@ TEST_F(jsonl_test, wait_vm_polls_until_the_phase_is_reached) {
   starting.mutable_vm()->set_phase(pb::PHASE_STARTING);
   port_.answer(0, starting);
   EXPECT_TRUE(port_.calls.empty());
-  EXPECT_EQ(session_.wait_ms(now_.mono_ms), 100);
-  turn(99);
+  EXPECT_EQ(session_.wait_ms(now_.mono_ms), 10);
+  turn(9);
   EXPECT_TRUE(port_.calls.empty());
   turn(1);
   ASSERT_EQ(port_.calls.size(), 1u);
