@@ -16,6 +16,8 @@ namespace {
 // A change of address costs a log entry, so a guest cannot cause more than one per poll.
 constexpr std::uint64_t first_address_every_ms = 5000;
 constexpr std::uint64_t addresses_every_ms = 30'000;
+// A clone's first clients should not have to share the guest with the first poll.
+constexpr std::uint64_t after_warm_start_ms = 1000;
 
 std::uint64_t next_multiple(std::uint64_t every_ms, std::uint64_t now_ms) {
   return (now_ms / every_ms + 1) * every_ms;
@@ -38,7 +40,7 @@ void stats_hook::reconcile() {
   if (!agent_.guest_runs())
     memory_ms_ = files_ms_ = addresses_ms_ = std::nullopt;
   else if (!memory_ms_)
-    memory_ms_ = files_ms_ = vm_.now_ms;
+    memory_ms_ = files_ms_ = vm_.now_ms + (vm_.plan.warm.ram.empty() ? 0 : after_warm_start_ms);
   if (memory_ms_ && !addresses_ms_ && std::ranges::any_of(vm_.wanted->nics(), is_on_lan))
     addresses_ms_ = vm_.now_ms;
 }
