@@ -26,7 +26,9 @@
 #include "runtime/base/os/worker.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/vm/guest/screen_budget.hpp"
+#include "runtime/vm/host/host.hpp"
 #include "runtime/vm/host/second_fence.hpp"
+#include "runtime/vm/host/start_queue.hpp"
 #include "runtime/vm/vm_entry.hpp"
 
 namespace blixard::vm {
@@ -97,6 +99,7 @@ class supervisor::impl final : public vm_environment {
   second_fence* fence() override { return open_lease() ? &*fence_ : nullptr; }
   const supervisor_options& options() const override { return options_; }
   vm_store& store() override { return store_; }
+  start_queue& warm_starts() override { return warm_starts_; }
   cluster_id cluster() const override { return cluster_; }
   void count(counter which) override;
 
@@ -118,6 +121,8 @@ class supervisor::impl final : public vm_environment {
 
   supervisor_options options_;
   vm_store store_;
+  // The extra turn keeps the CPUs busy while a start waits for a drive.
+  start_queue warm_starts_{host_capacity(options_.data_dir).vcpus + std::size_t{1}};
   cluster_id cluster_;
   unique_fd epoll_;
   unique_fd wake_;

@@ -10,6 +10,7 @@
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/disks/pools/pool_manager.hpp"
+#include "runtime/vm/host/start_queue.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -18,8 +19,11 @@ constexpr std::uint64_t start_poll_ms = 100;
 
 }  // namespace
 
+vm_start::~vm_start() { vm_.environment.warm_starts().leave(vm_.id); }
+
 void vm_start::begin() {
-  const bool has_waited = std::exchange(waits_for_, step::nothing) == step::others;
+  const auto waited_for = std::exchange(waits_for_, step::nothing);
+  const bool has_waited = waited_for == step::others || waited_for == step::turn;
   if (!has_waited) began_ms_ = monotonic_ms();
   if (vm_.lifecycle_state.desired().suspends)
     return abandon_keeping_memory();  // a suspend was requested while the start was waiting
@@ -46,6 +50,7 @@ void vm_start::begin() {
     first_disk_ = disks.front().disk;
     return vm_.environment.make_disks(vm_.id, std::move(disks));
   }
+  if (warm_.is_expected() && !take_turn()) return;
   if (!is_replicated(suspension_.resumes() ? *vm_.wanted : with_start_spec(*vm_.wanted)) ||
       vm_.environment.options().copied.node == 0 ||
       backend_of(*vm_.wanted, vm_.context()) != backend_kind::qemu)
@@ -55,8 +60,14 @@ void vm_start::begin() {
   vm_.environment.claim_disks(vm_.id, claimed_for_);
 }
 
-void vm_start::wait(const std::string& reason) {
-  waits_for_ = step::others;
+bool vm_start::take_turn() {
+  if (vm_.environment.warm_starts().ask(vm_.id, monotonic_ms())) return true;
+  wait("waiting for other warm starts on its node", step::turn);
+  return false;
+}
+
+void vm_start::wait(const std::string& reason, step what) {
+  waits_for_ = what;
   poll_ms_ = vm_.now_ms + start_poll_ms;
   vm_.lifecycle_state.preparing(reason, vm_.now_ms);
 }
@@ -77,6 +88,7 @@ std::string vm_start::pool_move_blocker() const {
 bool vm_start::cancel() {
   const auto& cancel_disks = vm_.environment.options().cancel_disks;
   if (waits_for_ == step::disks && cancel_disks) cancel_disks(first_disk_);
+  vm_.environment.warm_starts().leave(vm_.id);
   return std::exchange(waits_for_, step::nothing) != step::nothing;
 }
 
@@ -158,11 +170,17 @@ void vm_start::abandon_keeping_memory() {
   vm_.lifecycle_state.exited(how, vm_.now_ms);
 }
 
+void vm_start::reconcile() {
+  if (vm_.lifecycle_state.now() != condition::starting) vm_.environment.warm_starts().leave(vm_.id);
+}
+
 void vm_start::on_time() {
+  if (waits_for_ == step::turn && take_turn()) begin();
   if (waits_for_ == step::others && poll_ms_ <= vm_.now_ms) begin();
 }
 
 std::optional<std::uint64_t> vm_start::deadline() const {
+  if (waits_for_ == step::turn) return vm_.environment.warm_starts().is_next(vm_.id) ? 0 : poll_ms_;
   return waits_for_ == step::others ? std::optional{poll_ms_} : std::nullopt;
 }
 

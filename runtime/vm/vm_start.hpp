@@ -1,10 +1,11 @@
 // Performs the steps of a VM start, up to starting the guard:
 //
-//   wait for snapshots ─► create disks from images ─► claim disks ─► plan, start the guard
+//   wait for snapshots ─► create disks from images ─► wait for a turn ─► claim disks ─► plan,
+//   start the guard
 //
-// Claiming a disk locks its local replica against writes from other nodes. Steps that the VM's
-// disks do not need are skipped. Failures are reported to the VM's start/stop state machine
-// (lifecycle.hpp).
+// Only warm starts take turns (start_queue.hpp). Claiming a disk locks its local replica against
+// writes from other nodes. Steps that the VM's disks do not need are skipped. Failures are reported
+// to the VM's start/stop state machine (lifecycle.hpp).
 #pragma once
 
 #include <cstdint>
@@ -30,6 +31,7 @@ class vm_start final : public vm_hook {
         suspension_(suspension),
         devices_(devices),
         warm_(warm) {}
+  ~vm_start() override;
 
   void begin();
   [[nodiscard]] bool is_in_progress() const noexcept { return waits_for_ != step::nothing; }
@@ -41,13 +43,16 @@ class vm_start final : public vm_hook {
   /// Receives the result of vm_environment::claim_disks(): the disks' locks, or an error.
   void on_disks_claimed(const std::vector<std::string>& disks, claimed_disks locks);
 
+  void reconcile() override;
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
-  enum class step : std::uint8_t { nothing, others, disks, claim };
+  enum class step : std::uint8_t { nothing, others, disks, turn, claim };
 
-  void wait(const std::string& reason);
+  void wait(const std::string& reason, step what = step::others);
+  /// Returns false if the start has to wait.
+  [[nodiscard]] bool take_turn();
   [[nodiscard]] std::string pool_move_blocker() const;
   void start_guard(const std::vector<unique_fd>& disk_locks);
   [[nodiscard]] bool prepare_plan();

@@ -105,7 +105,7 @@ void warm_hook::fetched(const describe::reason& failure) {
 
 tl::expected<launch_plan, error> warm_hook::plan(const launch_context& context) {
   const auto index = planned();
-  if (index != 0 && abandoned_ != index) {
+  if (is_expected()) {
     auto warm = plan_warm(context);
     if (warm) return std::move(*warm);
     abandoned_ = index;

@@ -33,6 +33,8 @@ class warm_hook final : public vm_hook {
   [[nodiscard]] std::vector<disk_base> to_fetch();
   /// Receives the result of that fetch. `failure` has no code on success.
   void fetched(const describe::reason& failure);
+  /// Returns true if the next start is expected to use saved memory.
+  [[nodiscard]] bool is_expected() const { return planned() != 0 && abandoned_ != planned(); }
   /// Like make_plan(), but plans a warm start if possible.
   [[nodiscard]] tl::expected<launch_plan, error> plan(const launch_context& context);
 

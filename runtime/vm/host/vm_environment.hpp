@@ -13,6 +13,7 @@
 namespace blixard::vm {
 
 class second_fence;
+class start_queue;
 
 /// Identifies which of a VM's file descriptors an event belongs to.
 enum class fd_role : std::uint8_t {
@@ -51,6 +52,7 @@ class vm_environment {
   [[nodiscard]] virtual second_fence* fence() = 0;
   [[nodiscard]] virtual const supervisor_options& options() const = 0;
   [[nodiscard]] virtual vm_store& store() = 0;
+  [[nodiscard]] virtual start_queue& warm_starts() = 0;
   [[nodiscard]] virtual cluster_id cluster() const = 0;
   enum class counter : std::uint8_t { start, restart, crash, adopted, lease_kill, qmp_timeout };
   static constexpr std::size_t counter_count = 6;

@@ -12,6 +12,7 @@
 #include "runtime/vm/hooks/health_hook.hpp"
 #include "runtime/vm/hooks/resize_hook.hpp"
 #include "runtime/vm/hooks/suspension_hook.hpp"
+#include "runtime/vm/host/start_queue.hpp"
 #include "runtime/vm/migration/migration_source_hook.hpp"
 #include "runtime/vm/vm_reports.hpp"
 #include "runtime/vm/vm_start.hpp"
@@ -46,10 +47,12 @@ class fake_environment final : public vm_environment {
   bool watch_directory(std::uint64_t /*vm*/, const std::string& /*path*/) override { return true; }
   const supervisor_options& options() const override { return settings; }
   vm_store& store() override { return store_; }
+  start_queue& warm_starts() override { return queue; }
   cluster_id cluster() const override { return cluster_id{1}; }
   void count(counter /*h*/) override { ++counted; }
 
   supervisor_options settings;
+  start_queue queue{1};
   std::vector<pb::VmReport_One> reports;
   std::vector<replication::proposal> proposals;
   std::vector<std::vector<std::string>> claims;
@@ -481,6 +484,28 @@ TEST_F(hook_fixture, a_start_cancelled_while_its_disks_are_being_created_does_no
   EXPECT_FALSE(start.cancel()) << "the start is already cancelled";
   start.on_disk_progress({.ended = true});
   EXPECT_FALSE(start.is_in_progress());
+  EXPECT_EQ(environment_.counted, 0) << "no guard was started";
+}
+
+TEST_F(hook_fixture, a_warm_start_waits_for_its_turn_and_leaves_the_queue_if_it_is_cancelled) {
+  devices_hook devices{vm_, qemu_};
+  warm_hook warm{vm_, guard_, qemu_, agent_};
+  vm_start start{vm_, guard_, snapshots_, suspension_, devices, warm};
+  auto& planned = *change().mutable_warm();
+  planned.set_step(pb::WarmStart::PLANNED);
+  planned.set_planned_index(5);
+  constexpr std::uint64_t other = 2;
+  constexpr std::uint64_t far_future_ms = UINT64_MAX / 2;  // so that the turn cannot time out
+  ASSERT_TRUE(environment_.queue.ask(other, far_future_ms));
+  start.begin();
+  start.on_disk_progress({.ended = true});
+  start.on_time();
+  EXPECT_TRUE(start.is_in_progress());
+  EXPECT_GT(start.deadline(), vm_.now_ms);
+  environment_.queue.leave(other);
+  EXPECT_EQ(start.deadline(), 0U);
+  EXPECT_TRUE(start.cancel());
+  EXPECT_TRUE(environment_.queue.ask(other, far_future_ms));
   EXPECT_EQ(environment_.counted, 0) << "no guard was started";
 }
 
