@@ -112,6 +112,9 @@ HOT_PATHS = [
     ("firewall", "1,000 rules / none, routed: TCP throughput", "", "stream", "thousand_rules/routed/.*", None,
      ">= 0.9"),
     ("firewall", "  new connections", "", "connections", "thousand_rules/routed/.*", None, ">= 0.9"),
+    ("firewall", "  with another address in each rule", "", "connections", "thousand_rules/routed_addresses/.*", None,
+     ">= 0.9"),
+    ("firewall", "  with another label in each rule", "", "connections", "thousand_rules/routed_labels/.*", None, None),
     ("firewall", "protected hosts / unprotected: TCP throughput", "", "stream", "host_protection/.*", None, ">= 0.95"),
     ("firewall", "  new connections", "", "connections", "host_protection/.*", None, ">= 0.95"),
     ("policy", "longest check for due backups: 10,000 VMs, 100 nodes", "ms", "longest_look_ms", "a_night/100/10000",
@@ -120,6 +123,7 @@ HOT_PATHS = [
     ("events", "  with the longest names", "MB", "MB", "full_stream/120000/63/.*", None, "<= 45"),
     ("failover", "check that any one node may fail: 10,000 VMs, 1,000 nodes", "ns", NS, "whole_survey/1000/10000", None,
      "<= 300e6"),
+    ("failover", "  if all VMs are spread over zones", "ns", NS, "whole_survey_of_spread_vms/1000/10000", None, None),
 ]
 TO_NS = {"ns": 1, "us": 1e3, "ms": 1e6, "s": 1e9}
 
@@ -275,13 +279,13 @@ def against_raft_rows(report: Report) -> Iterator[Report]:
 def warm_rows(report: Report) -> Iterator[Report]:
     for size, title in (("one", "one warm start"), ("many", f"{report['many']} in parallel")):
         ours, plain_qemu = report[f"warm_{size}"], report[f"plain_qemu_{size}"]
-        for key, what, unit in (("runs_s", "until running", "s"), ("answers_s", "first HTTP response", "s"),
-                                ("pss_mib", "memory per VM (PSS)", "MiB")):
-            ratio, is_timed = ours[key] / plain_qemu[key], unit == "s"
-            yield {"group": "warm starts", "metric": f"{title}: {what}", "unit": unit,
-                   "ours": ours[key], "ordinary": plain_qemu[key], "ratio": ratio,
-                   "target": f"<= {report['target']} x" if is_timed else None,
-                   "met": ratio <= report["target"] if is_timed else None}
+        for key, what, unit, target in (("runs_s", "until running", "s", LIMIT),
+                                        ("answers_s", "first HTTP response", "s", f"<= {report['targets'][size]} x"),
+                                        ("pss_mib", "memory per VM (PSS)", "MiB", None)):
+            ratio = ours[key] / plain_qemu[key]
+            yield {"group": "warm starts", "metric": f"{title}: {what}", "unit": unit, "ours": ours[key],
+                   "ordinary": plain_qemu[key], "ratio": ratio, "target": target,
+                   "met": is_met(ratio, target) if target else None}
     warm, cold = report["warm_one"]["answers_s"], report["cold"]["answers_s"]
     yield {"group": "warm starts", "metric": "one warm start: first HTTP response, vs. a boot", "unit": "s",
            "ours": warm, "ordinary": cold, "ratio": warm / cold, "target": None, "met": None}

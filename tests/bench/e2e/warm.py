@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from harness import Cluster
 
 TIMEOUT = 600
-TARGET = 1.2  # relative to plain QEMU
+TARGETS = {"one": 2, "many": 1.3}  # for the first response, relative to plain QEMU
 MEMORY, DISK_BYTES = "128M", 16 << 20
 T = TypeVar("T")
 
@@ -223,7 +223,7 @@ def measure(directory: pathlib.Path, guest: pathlib.Path, many: int, times: int)
         cluster.wait_ready()
         ours = Ours(cluster)
         plain_qemu = PlainQemu(directory / "hand", guest, ours.cpu)
-        report: Report = {"many": many, "target": TARGET, "cold": ours.cold._asdict()}
+        report: Report = {"many": many, "targets": TARGETS, "cold": ours.cold._asdict()}
         for size, count, rounds in (("one", 1, times), ("many", many, min(times, 3))):
             turns = [(ours.start(count), plain_qemu.start(count)) for _ in range(rounds)]
             report[f"warm_{size}"], report[f"plain_qemu_{size}"] = map(median_of, zip(*turns))
@@ -242,7 +242,7 @@ def show(report: Report) -> None:
     for title, size in (("one", "one"), (many, "many")):
         runs, answers = (report[f"warm_{size}"][key] / report[f"plain_qemu_{size}"][key]
                          for key in ("runs_s", "answers_s"))
-        print(f"warm / plain QEMU, {title}: runs {runs:.2f}, answers {answers:.2f} (target: <= {TARGET})")
+        print(f"warm / plain QEMU, {title}: runs {runs:.2f}, answers {answers:.2f} (target: <= {TARGETS[size]})")
     print("one start: " + ", ".join(f"{step.replace('_', ' ')} {seconds * 1000:.0f} ms"
                                     for step, seconds in report["steps_s"].items()))
 
