@@ -1,5 +1,6 @@
 #include "actors/frames.hpp"
 
+#include "messages/domain/error_details.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "metrics/instruments.hpp"
 
@@ -17,10 +18,7 @@ frame_ptr answer_frame(request_id request, const google::protobuf::MessageLite& 
 
 frame_ptr error_answer(request_id request, const error& e, node_id self) {
   pb::Answer a;
-  a.set_error(static_cast<std::uint32_t>(e.code));
-  a.set_message(e.message);
-  a.set_hint(e.hint);
-  a.set_retry_after_ms(e.retry_after_ms);
+  set_error(a, e);
   a.set_node(self.value());
   return answer_frame(request, a);
 }

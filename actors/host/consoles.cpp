@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "actors/frames.hpp"
+#include "messages/domain/error_details.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/guard/shared/console_input.hpp"
 #include "runtime/guard/shared/record.hpp"
@@ -47,9 +48,7 @@ void consoles::handle_guest_request(const console_request& r, pb::Query q) const
     if (result) {
       a = std::move(*result);
     } else {
-      a.set_error(static_cast<std::uint32_t>(result.error().code));
-      a.set_message(result.error().message);
-      a.set_hint(result.error().hint);
+      set_error(a, result.error());
       a.set_retry_after_ms(result.error().retry_after_ms);
     }
     a.set_index(index.value());

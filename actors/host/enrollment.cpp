@@ -10,6 +10,7 @@
 
 #include "actors/frames.hpp"
 #include "actors/watchdog.hpp"
+#include "messages/domain/error_details.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/client/client.hpp"
@@ -31,10 +32,6 @@ constexpr std::uint64_t sweep_every_ns = 60 * second_ns;
 constexpr std::uint32_t proposal_timeout_ms = 4000;
 constexpr std::uint32_t query_timeout_ms = 1000;
 constexpr std::uint64_t first_token_ttl_seconds = 3600;
-
-error error_in(const pb::Answer& a) {
-  return make_error(static_cast<errc>(a.error()), a.message(), a.hint());
-}
 
 net::authority newest_authority(const state::permissions_view& permissions_state) {
   net::authority out;

@@ -13,6 +13,7 @@
 #include "actors/node_state/snapshot_worker.hpp"
 #include "actors/post.hpp"
 #include "actors/routing/audit.hpp"
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/identity.hpp"
 #include "messages/proto.hpp"
 #include "runtime/backups/targets/catalog.hpp"
@@ -270,9 +271,7 @@ pb::Answer answer_store_request(const state::machine& machine, const shared_info
     *a.mutable_store_report() = std::move(*report);
     return a;
   }
-  a.set_error(static_cast<std::uint32_t>(report.error().code));
-  a.set_message(report.error().message);
-  a.set_hint(report.error().hint);
+  set_error(a, report.error());
   a.set_retry_after_ms(report.error().retry_after_ms);
   return a;
 }

@@ -11,6 +11,7 @@
 #include "actors/node_state/explanation.hpp"
 #include "actors/node_state/status.hpp"
 #include "actors/post.hpp"
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/restores.hpp"
 #include "messages/guest_limits.hpp"
 #include "metrics/registry.hpp"
@@ -217,7 +218,7 @@ void state_reader::answer_query(const origin& from, const pb::Query& q, const fr
   if (why) {
     // Use the format of the state machine's errors, so that hidden objects look like missing ones.
     pb::Answer a;
-    state::refuse(a, why->code, why->message, why->hint);
+    set_error(a, *why);
     a.set_index(machine_.applied_index().value());
     complete_header(a);
     out.list.push_back({from, answer_frame(from.request, a)});

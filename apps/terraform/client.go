@@ -34,7 +34,11 @@ const (
 )
 
 // apiError is a refusal by the cluster or the provider. Only the cluster's have a code.
-type apiError struct{ Code, Message, Hint string }
+type apiError struct {
+	Code, Message, Hint string
+	Flag                string   // the flag that is at fault, if the cluster has said so
+	Names               []string // of the objects that are missing or in the way
+}
 
 func (e *apiError) Error() string { return e.Message }
 
@@ -42,12 +46,15 @@ func refusal(hint, format string, args ...any) error {
 	return &apiError{Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-func codeOf(err error) string {
-	if refused := (*apiError)(nil); errors.As(err, &refused) {
-		return refused.Code
+// refusalIn returns an empty refusal for any other error.
+func refusalIn(err error) apiError {
+	if refused, ok := errors.AsType[*apiError](err); ok {
+		return *refused
 	}
-	return ""
+	return apiError{}
 }
+
+func codeOf(err error) string { return refusalIn(err).Code }
 
 // ignoring returns nil instead of an error with one of the codes.
 func ignoring(err error, codes ...string) error {
@@ -63,9 +70,7 @@ var placeInDocument = regexp.MustCompile(`^document:\d+: `)
 
 // describe returns an error's summary and detail, in the provider's terms instead of a stack's.
 func describe(err error) (summary, detail string) {
-	if refused := (*apiError)(nil); errors.As(err, &refused) {
-		detail = strings.ReplaceAll(refused.Hint, "--restart", "`allow_restart = true`")
-	}
+	detail = strings.ReplaceAll(refusalIn(err).Hint, "--restart", "`allow_restart = true`")
 	return placeInDocument.ReplaceAllString(err.Error(), ""), detail
 }
 

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 )
 
@@ -20,12 +19,10 @@ type planNotes struct {
 
 // mayResolve returns whether the error names an object that the plan changes.
 func (n *planNotes) mayResolve(err error) bool {
-	for name := range n.prepared.Range {
-		if strings.Contains(err.Error(), fmt.Sprintf("'%s'", name)) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(refusalIn(err).Names, func(name string) bool {
+		_, isPrepared := n.prepared.Load(name)
+		return isPrepared
+	})
 }
 
 // referringKeys name other objects, which the plan may have yet to create, or depend on those.
@@ -82,7 +79,7 @@ func (p *planner) tryInPlace(ctx context.Context, next object) (isTried bool, ev
 	}
 	var plan struct{ Changes []change }
 	err = p.api.post(ctx, "diff", object{"document": p.document(all...), "replace": names, "delete_data": true}, &plan)
-	if err != nil && differs(o, next, "uuid") && strings.Contains(err.Error(), "uuid") {
+	if differs(o, next, "uuid") && refusalIn(err).Flag == "--uuid" {
 		return true, nil, nil // a process has no UUID, so its replacement cannot be forced
 	} else if err == nil {
 		p.notes.successors = append(p.notes.successors, o)

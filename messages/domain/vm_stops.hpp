@@ -9,7 +9,7 @@
 
 namespace blixard {
 
-/// Begins a node's report on a guest that a disk error kept from shutting down.
+/// 0.10.0 stored this text instead of NOT_STOPPED if a disk error kept a guest from shutting down.
 inline constexpr std::string_view killed_while_stalled =
     "killed, because the guest could not shut down: ";
 

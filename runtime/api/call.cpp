@@ -3,6 +3,7 @@
 #include <map>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "runtime/api/idempotency.hpp"
 #include "runtime/api/responses.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
@@ -143,11 +144,10 @@ class call final : public exchange {
 
   /// Builds the response. Session errors name an internal client ID, so they are reworded in terms
   /// of the Idempotency-Key.
-  [[nodiscard]] http_answer answer_for(const command_result& r, long_response& usual) const {
-    const auto& session = plan_.op.client;
-    if (session.empty() || r.failure.message.find(session) == std::string::npos)
-      return whole_of(usual);
-    if (r.failure.code == errc::conflict) return key_reused_response();
+  [[nodiscard]] static http_answer answer_for(const command_result& r, long_response& usual) {
+    const auto cause = r.failure.details.cause;
+    if (cause == error_cause::sequence_reused) return key_reused_response();
+    if (cause != error_cause::sequence_forgotten) return whole_of(usual);
     return failure(make_error(r.failure.code,
                               "this Idempotency-Key has expired: its response is no longer stored",
                               "this request changed nothing; use a new key for a new request"));

@@ -71,6 +71,8 @@ void add_vm_rule(const model::vm_setting& setting, json& rule) {
         other.flag == setting.requires_flag ||
         (&other != &setting && is_nic_setting(setting) && is_nic_setting(other)))
       rule["with"].push_back(other.api_name());
+  if (setting.change == model::effect::next_start) rule["restart"] = "always";
+  if (setting.change == model::effect::when_possible) rule["restart"] = "sometimes";
   if (setting.is_merged()) rule["remove"] = {{"parameter", cli::key_of_flag(setting.remove.flag)}};
   if (setting.parser == model::syntax::mac) rule["required"] = true;  // a NIC keeps its MAC
   const bool is_text = setting.parser == model::syntax::text ||

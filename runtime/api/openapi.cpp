@@ -50,7 +50,10 @@ constexpr std::string_view document_template = R"json({
           "sentences": {"type": "array", "items": {"type": "string"}}}},
       "Error": {"type": "object", "required": ["code", "message"], "properties": {
         "code": {"type": "string", "enum": []}, "message": {"type": "string"},
-        "hint": {"type": "string"}, "retry_after_ms": {"type": "integer"}}}}}})json";
+        "hint": {"type": "string"}, "retry_after_ms": {"type": "integer"},
+        "flag": {"type": "string", "description": "the x-flag of the parameter that is at fault, if that is known"},
+        "names": {"type": "array", "items": {"type": "string"},
+          "description": "the names of the objects that are missing or in the way, if they are known"}}}}}})json";
 
 json json_content(json schema) { return {{"application/json", {{"schema", std::move(schema)}}}}; }
 

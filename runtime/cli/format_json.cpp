@@ -36,6 +36,8 @@ json error_json(const error& e, const invocation* inv) {
   json out{{"code", to_string(e.code)},
            {"message", e.message.empty() ? std::string(to_string(e.code)) : e.message}};
   if (!e.hint.empty()) out["hint"] = hint_of(e, inv);
+  if (!e.details.flag.empty()) out["flag"] = e.details.flag;
+  if (!e.details.names.empty()) out["names"] = e.details.names;
   if (e.code == errc::overloaded || e.retry_after_ms != 0) out["retry_after_ms"] = e.retry_after_ms;
   return out;
 }

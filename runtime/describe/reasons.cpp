@@ -181,7 +181,8 @@ std::string run_sentence(const text_context& v, const reason& why, const std::st
     case reason::NOT_BOOTED:
       return with("the guest did not come up within " + duration());
     case reason::NOT_STOPPED:
-      return "did not shut down within " + duration() + " and was killed";
+      return why.said().empty() ? "did not shut down within " + duration() + " and was killed"
+                                : "killed, because the guest could not shut down: " + why.said();
     case reason::ASKED_TO_STOP:
       return "asked to shut down; it will be killed after " + duration();
     case reason::DOES_NOT_DIE:

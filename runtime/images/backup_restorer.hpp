@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/error_details.hpp"
 #include "runtime/backups/archive/manifest.hpp"
 #include "runtime/backups/targets/restic_cache.hpp"
 #include "runtime/backups/targets/store.hpp"
@@ -116,17 +117,23 @@ class jobs::backup_restorer {
     return all_.request_once(job_, [&](auto done) { all_.services_.look_up(q, std::move(done)); });
   }
   /// Returns an error that is attributed to the backup itself.
-  [[nodiscard]] tl::unexpected<error> backup_error(std::string why) {
+  [[nodiscard]] tl::unexpected<error> backup_error(std::string why, bool is_malformed = false) {
     is_backup_at_fault_ = true;
-    is_malformed_ = why.starts_with("the backup is damaged");  // restic has delivered it
+    is_malformed_ = is_malformed;
     return tl::unexpected(
         make_error(errc::invalid_state, std::move(why),
                    "`backup list " + wanted_.vm() +
                        "` shows the other backups; select one with --taken TIME"));
   }
+  /// The same for a backup that restic has delivered, but whose content is invalid.
+  [[nodiscard]] tl::unexpected<error> malformed_error(const std::string& why) {
+    return backup_error("the backup is damaged: " + why, true);
+  }
   [[nodiscard]] tl::unexpected<error> failed(const backups::failure& f) {
     const error& why = f;
-    return backups::blames_backup(f) ? backup_error(f.message) : tl::unexpected(why);
+    return backups::blames_backup(f)
+               ? backup_error(f.message, f.details.cause == error_cause::malformed_backup)
+               : tl::unexpected(why);
   }
   void add_note(const std::string& note) {
     if (!note.empty()) out_.set_note(out_.note() + (out_.note().empty() ? "" : "; ") + note);

@@ -10,6 +10,7 @@
 #include <map>
 #include <thread>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/file_ids.hpp"
 #include "messages/proto.hpp"
 #include "messages/schema/cluster.pb.h"
@@ -135,7 +136,7 @@ class transfer {
     const bool is_parsed = a.ParseFromArray(answer.data(), static_cast<int>(answer.size()));
     if (!is_parsed || a.error() == 0)
       return make_error(errc::internal, "the other node sent an invalid response");
-    return make_error(static_cast<errc>(a.error()), a.message(), a.hint());
+    return error_in(a);
   }
 
   void write(std::uint64_t end, std::uint64_t offset, std::string_view data) {

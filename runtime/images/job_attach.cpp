@@ -18,7 +18,7 @@ tl::expected<pb::BackupIndex, error> jobs::backup_restorer::read_index() {
                      }).read(backup_, backups::index_file);
   if (!bytes) return failed(bytes.error());
   const auto index = backups::parse_index(*bytes);
-  if (!index) return backup_error("the backup is damaged: its index is invalid");
+  if (!index) return malformed_error("its index is invalid");
   return *index;
 }
 

@@ -108,7 +108,7 @@ checked jobs::backup_restorer::browse() {
     auto& server = servers.emplace_back(
         backups::stored_disk{from, backup_, disk.name(), disk.bytes()}, disk, settings);
     if (!is_dns_label(name) || disks.size() == browsed_disks_max)
-      done = backup_error("the backup is damaged: its index is invalid");
+      done = malformed_error("its index is invalid");
     else if (const auto opened = server.open(); !opened)
       done = failed(opened.error());
     else

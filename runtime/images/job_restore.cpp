@@ -213,7 +213,7 @@ checked jobs::backup_restorer::read_manifest() {
                                       : from.read(backup_, backups::manifest_file(backup_));
   if (!text) return failed(text.error());
   auto parsed = archive::parse_manifest(*text, backups::disk_file({}));
-  if (!parsed) return backup_error("the backup is damaged: " + parsed.error().message);
+  if (!parsed) return malformed_error(parsed.error().message);
   manifest_ = std::move(*parsed);
   const auto taken_by = backup_.store().cluster();
   manifest_.cluster = taken_by == all_.services_.cluster() ? 0 : taken_by;
@@ -333,8 +333,7 @@ checked jobs::backup_restorer::fill_from_target(const archive::manifest::file& e
   const auto fetched = backups::fetch_disk({from, backup_, entry.disk, entry.disk_bytes},
                                            entry.bytes, fd.get(), received);
   if (!fetched) return failed(fetched.error());
-  if (received - bytes_before < entry.bytes)
-    return backup_error("the backup is damaged: it lacks layers");
+  if (received - bytes_before < entry.bytes) return malformed_error("it lacks layers");
   return {};
 }
 
@@ -369,12 +368,10 @@ checked jobs::backup_restorer::fetch_qcow2(int place, std::uint64_t bytes_before
     const auto code = taken.error().code;
     const bool is_local_failure = code == errc::cancelled || code == errc::disk_full ||
                                   code == errc::internal || !should_continue();
-    return is_local_failure ? taken
-                            : backup_error("the backup is damaged: " + taken.error().message);
+    return is_local_failure ? taken : malformed_error(taken.error().message);
   }
   if (file.format() != "qcow2" || file.disk_bytes() != entry.disk_bytes)
-    return backup_error("the backup is damaged: " + name +
-                        " is not the disk that its manifest describes");
+    return malformed_error(name + " is not the disk that its manifest describes");
   return {};
 }
 

@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <optional>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/limits.hpp"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/os/background.hpp"
@@ -36,10 +37,7 @@ constexpr auto task_begin_timeout = 60s;
 
 pb::Answer error_answer(const error& e) {
   pb::Answer a;
-  a.set_error(static_cast<std::uint32_t>(e.code));
-  a.set_message(e.message);
-  a.set_hint(e.hint);
-  a.set_retry_after_ms(e.retry_after_ms);
+  set_error(a, e);
   return a;
 }
 
@@ -536,8 +534,7 @@ tl::expected<pb::Answer, error> jobs::request_with_retries(const job& j,
     auto a = request_once(j, send);
     const auto code = static_cast<errc>(a.error());
     if (code == errc::ok) return a;
-    if (i == attempts_max || !may_work_later(code))
-      return tl::unexpected(make_error(code, a.message(), a.hint()));
+    if (i == attempts_max || !may_work_later(code)) return tl::unexpected(error_in(a));
     std::this_thread::sleep_for(retry_delay);
   }
 }

@@ -1,5 +1,6 @@
 #include "runtime/images/program.hpp"
 
+#include "runtime/base/os/errno_text.hpp"
 #include "runtime/base/os/process.hpp"
 
 namespace blixard::images {
@@ -14,9 +15,8 @@ checked run_program(const std::vector<std::string>& argv,
                                      "on Debian, run: apt-get install qemu-utils curl"));
   if (done.exit_code == 0 || done.exit_code == harmless) return {};
   const auto why = done.last_line();
-  return tl::unexpected(
-      make_error(why.find("No space left") == std::string::npos ? errc::internal : errc::disk_full,
-                 why.empty() ? argv[0] + ": " + done.reason() : why));
+  return tl::unexpected(make_error(mentions_errno(why, {ENOSPC}) ? errc::disk_full : errc::internal,
+                                   why.empty() ? argv[0] + ": " + done.reason() : why));
 }
 
 checked unpack_qcow2(const std::string& image, const std::string& to,

@@ -49,8 +49,7 @@ described_file volume_of(const std::string& slot, std::string_view value) {
   return {.names = {name, name + ".raw", name + ".qcow2", extracted + ".raw",
                     extracted + "-backup.raw"},
           .format = std::string{by_suffix},
-          .hint = "on the Proxmox host, `pvesm path " + as_utf8(volume) +
-                  "` shows its location: pass that directory with --files"};
+          .hint = "on the Proxmox host, `pvesm path " + as_utf8(volume) + "` shows its location"};
 }
 
 class proxmox_reader {

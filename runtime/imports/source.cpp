@@ -140,10 +140,15 @@ class source_builder {
     return out;
   }
 
+  /// Returns false for an archive or an upload.
+  [[nodiscard]] bool searches_directories() const { return files_.members().empty(); }
+
   disk_or_error disk_of(const described_file& wanted) {
     auto file = find(wanted.names);
     if (!file && file.error().code == errc::not_found && !wanted.hint.empty())
-      file.error().hint = wanted.hint;
+      file.error().hint =
+          wanted.hint +
+          (searches_directories() ? "; --files names another directory to search" : "");
     if (!file) return tl::unexpected(file.error());
     if (file->bytes < wanted.bytes)
       return invalid_source(file->name + " has " + std::to_string(file->bytes) +
@@ -218,9 +223,11 @@ class source_builder {
       const auto header = header_of(open_range(file), format);
       if (!header) return tl::unexpected(with_file_name(file, header.error()));
       if (!seen_.emplace(file.path, file.offset).second && out.layers.empty())
-        return tl::unexpected(
-            make_error(errc::conflict, file.name + " is used for two disks",
-                       "if two files have that name, pass both of their directories with --files"));
+        return tl::unexpected(make_error(
+            errc::conflict, file.name + " is used for two disks",
+            searches_directories()
+                ? "if two files have that name, pass both of their directories with --files"
+                : ""));
       if (out.layers.empty()) out.bytes = header->bytes;
       use(file);
       if (header->snapshots != 0)

@@ -60,8 +60,12 @@ constexpr std::array<long, 5> statuses_of_target{401, 404, 407, 408, 429};
 }  // namespace
 
 delivery delivery_of(const curl_request& request,
-                     const tl::expected<curl_response, std::string>& response) {
-  if (!response) return {.failure = response.error()};
+                     const tl::expected<curl_response, error>& response) {
+  if (!response)
+    return {.failure = response.error().message,
+            .fault = response.error().code == errc::unauthenticated
+                         ? pb::DELIVERY_FAULT_CERTIFICATE
+                         : pb::DELIVERY_FAULT_UNREACHABLE};
   const auto status = response->status;
   const bool is_accepted = status / 100 == 2;
   if (is_accepted && response->refused.empty()) return {};
@@ -69,8 +73,10 @@ delivery delivery_of(const curl_request& request,
   if (request.mail_to.empty())
     return {.failure = "the server answered with status " + std::to_string(status) +
                        (answer.empty() ? "" : ": " + answer),
+            .fault = pb::DELIVERY_FAULT_ANSWER,
             .is_refused = status / 100 == 4 && std::ranges::count(statuses_of_target, status) == 0};
   delivery out{.failure = "the server answered: " + answer,
+               .fault = pb::DELIVERY_FAULT_ANSWER,
                .is_refused = is_accepted || status / 100 == 5};
   for (const auto& [recipient, refusal] : response->refused)
     if (is_accepted && refusal / 100 == 4) out.remaining.push_back(recipient);

@@ -112,6 +112,7 @@ void dispatcher::collect(const std::string& target, channel& c, std::uint64_t no
       c.own.pop_front();
   } else if (c.last) {
     c.last->set_failure(std::move(result.failure));
+    c.last->set_fault(result.fault);
     c.last->set_is_refused(result.is_refused);
     c.last->set_is_delivered(result.is_delivered);
     if (!result.remaining.empty()) c.remaining = std::move(result.remaining);

@@ -126,7 +126,8 @@ class sign_in_step {
     request.headers.emplace_back("Accept: application/json");
     const auto response = http_(request);
     if (!response)
-      return sign_in_error(errc::unavailable, "cannot reach the provider: " + response.error(),
+      return sign_in_error(errc::unavailable,
+                           "cannot reach the provider: " + response.error().message,
                            "tokens and certificates still work");
     auto body = parse_object(response->body);
     if (body.is_null() || (response->status != 200 && text_member(body, "error").empty()))

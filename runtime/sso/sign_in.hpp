@@ -25,7 +25,7 @@
 
 namespace blixard::sso {
 
-using http_client = std::function<tl::expected<curl_response, std::string>(const curl_request&)>;
+using http_client = std::function<tl::expected<curl_response, error>(const curl_request&)>;
 /// What to tell the client, or the verified user whose session should be created.
 using sign_in_outcome = std::variant<pb::SignInPrompt, pb::SessionCreate>;
 

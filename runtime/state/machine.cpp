@@ -74,12 +74,13 @@ void reset(applied_result& r, bool is_put) {
   r.refused_puts.clear();
 }
 
-/// Encodes the message and hint of a remembered answer. They are not part of the digest, so they
-/// may differ between versions.
+/// Encodes the message, hint and details of a remembered answer. They are not part of the digest,
+/// so they may differ between versions.
 std::string answer_text(const pb::Answer& answer) {
   pb::Answer texts;
   texts.set_message(bounded(answer.message(), limits::remembered_text_max_bytes));
   texts.set_hint(bounded(answer.hint(), limits::remembered_text_max_bytes));
+  if (answer.has_details()) *texts.mutable_details() = answer.details();
   return texts.SerializeAsString();
 }
 
@@ -122,6 +123,7 @@ std::uint64_t hash_of_name(const pb::Who& who) {
 std::string without_texts(pb::Answer answer) {
   answer.clear_message();
   answer.clear_hint();
+  answer.clear_details();
   return answer.SerializeAsString();
 }
 
@@ -143,11 +145,7 @@ void with_replica_invariants([[maybe_unused]] const fleet& all,
 
 void refuse(pb::Answer& answer, errc code, std::string message, std::string hint,
             const error_details& details) {
-  answer.clear_result();
-  answer.set_error(static_cast<std::uint32_t>(code));
-  answer.set_message(std::move(message));
-  answer.set_hint(std::move(hint));
-  set_details(answer, details);
+  set_error(answer, make_error(code, std::move(message), std::move(hint), details));
 }
 
 // ---------------------------------------------------------------- apply
@@ -213,12 +211,14 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
   switch (known.what) {
     case session_table::verdict::fresh:
       run(answer);
-      if (level() < codes_level || answer.error() == 0)
+      if (level() < codes_level || answer.error() == 0) {
+        answer.clear_details();  // here, the whole answer is in the digest
         sessions.remember(client, seq, applied.value(), answer.SerializeAsString(), command, {},
                           caller);
-      else
+      } else {
         sessions.remember(client, seq, applied.value(), without_texts(answer), command,
                           answer_text(answer), caller);
+      }
       return;
     case session_table::verdict::repeated:
       CHECK(answer.ParseFromString(*known.answer));
@@ -230,7 +230,8 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
       refuse(answer, errc::conflict,
              "sequence " + std::to_string(seq) + " of client " + quote(client) +
                  " was another command, which has been carried out",
-             "nothing was done now; each command needs a sequence of its own");
+             "nothing was done now; each command needs a sequence of its own",
+             {.cause = error_cause::sequence_reused});
       break;
     case session_table::verdict::forgotten:
       // Not invalid_state, which would imply that the command never ran. It may have.
@@ -238,7 +239,8 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
              "sequence " + std::to_string(seq) + " of client " + quote(client) +
                  " is too old: answers up to " + std::to_string(known.floor) +
                  " are forgotten, and with them what became of it",
-             "nothing was done now; use a higher sequence for a new command");
+             "nothing was done now; use a higher sequence for a new command",
+             {.cause = error_cause::sequence_forgotten});
       break;
   }
   sessions.touch(client, applied.value());
@@ -282,7 +284,7 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
     who.Clear();
   has_pending_event = true;
   denied_role = j.lacks();
-  if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);
+  if (const auto& why = j.refusal()) return set_error(*out.answer, *why);
   if (!check_conditions(*this, c, *out.answer)) return;
   const auto before = level() >= audit_level ? settings_changed_by(*this, c) : nullptr;
   with_replica_invariants(vms_and_nodes, out.changed, rule->effect,

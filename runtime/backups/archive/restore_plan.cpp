@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/restores.hpp"
@@ -417,7 +418,7 @@ error explain_refusal(const pb::BackupReturn& command, error why) {
   if (why.code == errc::already_exists && !command.has_former())
     why.hint = std::string{"choose another name with --as NAME"} +
                (command.as_disk() ? "" : ", or give the existing VM these disks with --replace");
-  if (why.code == errc::not_found && why.hint == "see `pool list`")
+  if (why.details.cause == error_cause::no_such_pool)
     why.hint = "add it (`help pool add`), or choose another one with --pool";
   return why;
 }

@@ -9,6 +9,7 @@
 #include <thread>
 #include <vector>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/files/sparse.hpp"
 #include "runtime/base/os/worker.hpp"
@@ -24,8 +25,9 @@ constexpr std::size_t tar_block_bytes = formats::sector_bytes;
 constexpr std::uint64_t parallel_min_bytes = 512 * limits::MiB;
 
 tl::unexpected<failure> malformed(const std::string& what) {
-  return tl::unexpected(
-      failure{make_error(errc::invalid_state, "the backup is damaged: " + what), problem::damaged});
+  return tl::unexpected(failure{make_error(errc::invalid_state, "the backup is damaged: " + what,
+                                           {}, {.cause = error_cause::malformed_backup}),
+                                problem::damaged});
 }
 
 store::done fetch_directory(const stored_disk& disk, const std::string& directory, int fd,

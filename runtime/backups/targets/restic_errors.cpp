@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/units.hpp"
 
@@ -14,7 +15,6 @@ namespace {
 constexpr std::size_t quoted_max_bytes = 200;
 /// restic doubles the delay between its attempts, so it reaches this one after about a minute.
 constexpr std::uint64_t long_delay_seconds = 30;
-constexpr std::string_view failed_on = "restic failed on ";
 
 struct error_pattern {
   std::string_view words;
@@ -199,7 +199,8 @@ error error_of(problem cause, const backup_target& target, const std::string& st
     case problem::other:
       break;
   }
-  return make_error(errc::invalid_state, std::string{failed_on} + store + ": " + output);
+  return make_error(errc::invalid_state, "restic failed on " + store + ": " + output, {},
+                    {.cause = error_cause::unknown_restic_failure});
 }
 
 }  // namespace
@@ -253,7 +254,7 @@ bool blames_backup(const failure& f) {
     return f.message.find(words) != std::string::npos;
   };
   return f.cause == problem::damaged ||
-         (f.cause == problem::other && f.message.starts_with(failed_on) &&
+         (f.cause == problem::other && f.details.cause == error_cause::unknown_restic_failure &&
           std::ranges::any_of(losses, is_mentioned));
 }
 

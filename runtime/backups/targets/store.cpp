@@ -12,6 +12,7 @@
 #include <set>
 #include <thread>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/unique_fd.hpp"
 #include "runtime/backups/targets/restic_cache.hpp"
 #include "runtime/base/files/sparse.hpp"
@@ -339,7 +340,8 @@ store::done store::check_files(const pb::StoredBackup& backup,
   if (is_valid && !listed) return tl::unexpected(listed.error());
   if (is_valid && found.size() == files.size()) return {};
   return tl::unexpected(failure{
-      make_error(errc::invalid_state, "the backup is damaged: its files do not match its index"),
+      make_error(errc::invalid_state, "the backup is damaged: its files do not match its index", {},
+                 {.cause = error_cause::malformed_backup}),
       problem::damaged});
 }
 

@@ -115,12 +115,15 @@ int should_abort(void* stop, curl_off_t /*a*/, curl_off_t /*b*/, curl_off_t /*c*
 
 }  // namespace
 
-tl::expected<curl_response, std::string> perform(const curl_request& request,
-                                                 const std::atomic<bool>& stop) {
+tl::expected<curl_response, error> perform(const curl_request& request,
+                                           const std::atomic<bool>& stop) {
   static const auto curl = load_curl();
-  if (!curl) return tl::unexpected<std::string>("libcurl.so.4 is not installed on this host");
+  if (!curl)
+    return tl::unexpected(
+        make_error(errc::unavailable, "libcurl.so.4 is not installed on this host"));
   const std::unique_ptr<CURL, decltype(curl->cleanup)> handle{curl->init(), curl->cleanup};
-  if (!handle) return tl::unexpected<std::string>("libcurl cannot start a request");
+  if (!handle)
+    return tl::unexpected(make_error(errc::unavailable, "libcurl cannot start a request"));
   const auto set = [&](CURLoption option, auto value) { curl->set(handle.get(), option, value); };
   const bool is_mail = request.url.starts_with("smtp");
   std::unique_ptr<curl_slist, decltype(curl->free_list)> list{nullptr, curl->free_list};
@@ -164,8 +167,13 @@ tl::expected<curl_response, std::string> perform(const curl_request& request,
     }
   }
   const auto code = curl->run(handle.get());
-  if (code != CURLE_OK && dialogue.refusal == 0)
-    return tl::unexpected(printable(message[0] != 0 ? message.data() : curl->error_text(code)));
+  if (code != CURLE_OK && dialogue.refusal == 0) {
+    const bool is_untrusted =
+        code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+    return tl::unexpected(
+        make_error(is_untrusted ? errc::unauthenticated : errc::unavailable,
+                   printable(message[0] != 0 ? message.data() : curl->error_text(code))));
+  }
   curl->get(handle.get(), CURLINFO_RESPONSE_CODE, &out.status);
   if (is_mail) out.status = code == CURLE_OK ? 250 : dialogue.refusal;
   return out;

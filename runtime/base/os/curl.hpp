@@ -13,6 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "messages/errc.hpp"
+
 namespace blixard {
 
 /// When smtp:// uses STARTTLS. A user or a CA always means `required`.
@@ -42,7 +44,8 @@ struct curl_response {
 
 /// Blocks until the server has answered, with whatever status, or `stop` is set. The error is
 /// a sentence that may name the host, but not the path or a password.
-[[nodiscard]] tl::expected<curl_response, std::string> perform(const curl_request& request,
-                                                               const std::atomic<bool>& stop);
+/// Errors: unauthenticated, if the server's certificate is not trusted; otherwise unavailable.
+[[nodiscard]] tl::expected<curl_response, error> perform(const curl_request& request,
+                                                         const std::atomic<bool>& stop);
 
 }  // namespace blixard

@@ -12,6 +12,7 @@
 #include <system_error>
 
 #include "runtime/base/faults/fault.hpp"
+#include "runtime/base/os/errno_text.hpp"
 #include "runtime/base/os/file_io.hpp"
 
 namespace blixard {
@@ -53,10 +54,7 @@ bool is_data_error(int code) noexcept {
 }
 
 bool mentions_shortage(std::string_view message) {
-  // Go begins these descriptions with a lower-case letter.
-  return std::ranges::any_of(std::array{EMFILE, ENFILE, ENOMEM, EAGAIN}, [message](int code) {
-    return message.contains(system_text(code).substr(1));
-  });
+  return mentions_errno(message, {EMFILE, ENFILE, ENOMEM, EAGAIN});
 }
 
 tl::expected<std::string, error> read_file(const std::string& path, std::size_t max_bytes) {

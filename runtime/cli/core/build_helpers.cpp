@@ -22,7 +22,9 @@ slice encode(const google::protobuf::MessageLite& message) {
 
 checked check_name(std::string_view what, std::string_view name) {
   if (is_dns_label(name)) return {};
-  return refuse(std::string(what) + ": " + quoted(name) + " is not a valid name", label_hint(name));
+  return tl::unexpected(make_error(errc::invalid_argument,
+                                   std::string(what) + ": " + quoted(name) + " is not a valid name",
+                                   label_hint(name), {.names = {std::string{name}}}));
 }
 
 /// Parses "K=V", "K", "!K" or "K!=V".
@@ -40,8 +42,8 @@ checked add_constraint(std::string_view flag, std::string_view text, constraints
     key.remove_suffix(1);
   }
   if (key.empty())
-    return refuse(std::string(flag) + ": " + quoted(original_text) + " has no label key",
-                  "write K=V, K, !K or K!=V");
+    return refuse_value(flag, quoted(original_text) + " has no label key",
+                        "write K=V, K, !K or K!=V");
   c.set_key(std::string(key));
   if (equals == std::string_view::npos)
     c.set_exists(true);
@@ -141,7 +143,7 @@ tl::expected<std::uint64_t, error> number_flag(const invocation& i, std::string_
   if (!text) return absent;
   const auto n = parse_unsigned(*text, b.max);
   if (!n) return at_flag(flag, n.error());
-  if (*n < b.min) return refuse(std::string(flag) + " must be at least " + std::to_string(b.min));
+  if (*n < b.min) return refuse_flag(flag, "must be at least " + std::to_string(b.min));
   return *n;
 }
 
@@ -150,7 +152,7 @@ tl::expected<std::uint64_t, error> size_flag(const invocation& i, std::string_vi
   if (!text) return 0;
   const auto n = parse_memory_or_disk_size(*text);
   if (!n) return at_flag(flag, n.error());
-  if (*n == 0) return refuse(std::string(flag) + " must be more than 0");
+  if (*n == 0) return refuse_flag(flag, "must be more than 0");
   return *n;
 }
 
@@ -173,8 +175,8 @@ tl::expected<std::uint32_t, error> seconds_flag(const invocation& i, std::string
   const auto ms = parse_duration_ms(*text);
   if (!ms) return at_flag(flag, ms.error());
   if (*ms < 1000 || *ms / 1000 > max_seconds)
-    return refuse(std::string{flag} + " must be from 1s to " +
-                  format_duration_ms(std::uint64_t{max_seconds} * 1000));
+    return refuse_flag(
+        flag, "must be from 1s to " + format_duration_ms(std::uint64_t{max_seconds} * 1000));
   return static_cast<std::uint32_t>(*ms / 1000);
 }
 

@@ -4,6 +4,7 @@
 #include <cctype>
 
 #include "messages/check.hpp"
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/identities.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/domain/rebuild_turns.hpp"
@@ -241,6 +242,7 @@ command_result result_of(const reply& r) {
   out.failure.code = code_of(answer->error());
   (out.ok() ? out.text : out.failure.message) = short_message(answer->message());
   out.failure.hint = answer->hint();
+  out.failure.details = details_of(*answer);
   out.failure.retry_after_ms = answer->retry_after_ms();
   out.index = log_index{answer->index()};
   out.term = blixard::term{answer->term()};

@@ -106,8 +106,9 @@ tl::expected<std::uint64_t, error> node_names::id_of(std::string_view name) cons
   all.reserve(names_.size());
   for (const auto& [id, known] : names_) all.push_back(known);
   const auto similar = did_you_mean(name, all);
-  return build::refuse("there is no node " + excerpt(name),
-                       similar.empty() ? "see `node list`" : similar, errc::not_found);
+  return tl::unexpected(make_error(errc::not_found, "there is no node " + excerpt(name),
+                                   similar.empty() ? "see `node list`" : similar,
+                                   {.names = {std::string{name}}}));
 }
 
 request node_names_request(std::uint32_t timeout_ms, names_from source) {

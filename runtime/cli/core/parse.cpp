@@ -10,6 +10,7 @@
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/core/aliases.hpp"
 #include "runtime/cli/core/braces.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/node_job.hpp"
@@ -311,9 +312,8 @@ class invocation_parser {
     if (std::ranges::find(choices, value) != choices.end()) return {};
     auto hint = value.size() > word_max ? std::string{} : did_you_mean(value, choices);
     if (hint.empty()) hint = "one of " + join(choices, ", ");
-    return parse_error(
-        std::string(flag.name) + ": \"" + shortened(value) + "\" is not a valid choice",
-        std::move(hint));
+    return build::refuse_value(flag.name, "\"" + shortened(value) + "\" is not a valid choice",
+                               hint);
   }
 
   /// Converts a name to lower case, since DNS labels are case-insensitive. "bridge:LINK" is not a

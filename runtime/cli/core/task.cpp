@@ -57,10 +57,8 @@ bool has_ended(const command_result& r) {
   if (!r.ok() || !r.answer || !r.answer->has_vm()) return false;
   const auto& vm = r.answer->vm();
   if (vm.phase() == pb::PHASE_FAILED) return vm.spec().restart().when() == pb::RESTART_NEVER;
-  // A VM that ended before there were reason codes has only the text.
-  const bool is_finished =
-      vm.has_why() ? vm.why().code() == pb::Why::FINISHED : vm.reason().starts_with("finished");
-  return vm.phase() == pb::PHASE_STOPPED && vm.desired() == pb::DESIRED_STOPPED && is_finished;
+  return vm.phase() == pb::PHASE_STOPPED && vm.desired() == pb::DESIRED_STOPPED &&
+         vm.why().code() == pb::Why::FINISHED;
 }
 
 std::string vm_show_hint(const invocation& inv) {

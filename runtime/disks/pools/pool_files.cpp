@@ -17,6 +17,7 @@
 #include <sstream>
 #include <string_view>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/generation.hpp"
 #include "messages/unique_fd.hpp"
 #include "messages/uuid.hpp"
@@ -192,12 +193,16 @@ std::vector<std::string> linked_pools(const std::string& data_dir) {
 pool_result check_pool(const std::string& data_dir, const std::string& pool) {
   const auto root = pool_root(data_dir, pool);
   if (pool.empty() || is_reachable(root + pool_marker)) return {};
-  const auto target = link_target_of(root);
-  return tl::unexpected(make_error(
-      errc::unavailable, "pool '" + pool + "' is " +
-                             (target.empty() ? "not set up on this node"
-                                             : "unavailable: " + target +
-                                                   " is missing; is its file system mounted?")));
+  const auto subject = "pool '" + pool + "' is ";
+  if (link_target_of(root).empty())
+    return tl::unexpected(make_error(errc::unavailable, subject + "not set up on this node"));
+  return tl::unexpected(make_error(errc::unavailable,
+                                   subject + "unavailable: " + missing_root_text(root), {},
+                                   {.cause = error_cause::pool_not_mounted}));
+}
+
+std::string missing_root_text(const std::string& root) {
+  return link_target_of(root) + " is missing; is its file system mounted?";
 }
 
 bool has_pool_failed(const std::string& data_dir, const std::string& pool) {

@@ -43,6 +43,8 @@ struct moving_lock : directory_lock {
 /// Errors: unavailable, if the pool is not set up or its marker is missing.
 [[nodiscard]] tl::expected<void, error> check_pool(const std::string& data_dir,
                                                    const std::string& pool);
+/// Describes the fault of a pool for which check_pool() reports the cause pool_not_mounted.
+[[nodiscard]] std::string missing_root_text(const std::string& root);
 
 /// Returns true if the pool's file system answers with an I/O error, which an unmounted one does
 /// not.

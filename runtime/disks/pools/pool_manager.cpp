@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/pools.hpp"
 #include "messages/limits.hpp"
 #include "messages/uuid.hpp"
@@ -38,8 +39,8 @@ constexpr std::chrono::milliseconds optional_record_timeout{300};
 /// Below the state's limit, so that the recorded text equals the reported one.
 constexpr std::size_t problem_max_bytes = 400;
 
-std::string problem_of(const error& e) {
-  return std::string{utf8_tail(printable(e.message), problem_max_bytes)};
+std::string problem_of(const std::string& text) {
+  return std::string{utf8_tail(printable(text), problem_max_bytes)};
 }
 
 std::uint64_t used_bytes_in(const std::string& root) {
@@ -313,9 +314,10 @@ pb::Pool pool_manager::check(cluster_id cluster, const pb::Pool& recorded, const
           : attach_pool(data_dir, {recorded.name(), recorded.directory(), cluster, settings_.self},
                         out.size_bytes() == 0);
   const auto system = usable.and_then([&] { return file_system_of(root); });
-  auto problem = !system ? problem_of(system.error()) : "";
-  if (const auto said = "pool '" + out.name() + "' is unavailable: "; problem.starts_with(said))
-    problem.erase(0, said.size());
+  const auto problem = system ? ""
+                       : system.error().details.cause == error_cause::pool_not_mounted
+                           ? problem_of(missing_root_text(root))
+                           : problem_of(system.error().message);
   out.set_has_failed(has_pool_failed(data_dir, recorded.name()));
   out.set_problem(problem.empty() && out.has_failed() ? "its drive has I/O errors" : problem);
   // The node reports a read-only data directory in another way.
@@ -480,7 +482,9 @@ void pool_manager::move(std::unique_lock<std::mutex>& lock, const wanted_replica
   const bool has_failed = !done && done.error().code != errc::cancelled;
   r->is_awaited = false;
   r->locked_since_ms = 0;
-  r->problem = !has_failed ? "" : is_locked ? "the disk is in use" : problem_of(done.error());
+  r->problem = !has_failed ? ""
+               : is_locked ? "the disk is in use"
+                           : problem_of(done.error().message);
   r->failed_ms = now_ms;
   r->retry_ms = has_failed ? now_ms + settings_.retry_after_ms : 0;
 }

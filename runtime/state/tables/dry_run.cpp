@@ -169,6 +169,7 @@ pb::Answer try_commands(machine::tables& copy, std::span<const pb::Command> comm
       out.set_error(answer.error());
       out.set_message(answer.message());
       out.set_hint(answer.hint());
+      if (answer.has_details()) *out.mutable_details() = answer.details();
       out.set_has_other_revision(answer.has_other_revision());
       return out;
     }

@@ -10,6 +10,7 @@
 #include "messages/check.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/errno_text.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/base64.hpp"
 #include "runtime/base/text/hex.hpp"
@@ -157,7 +158,7 @@ class tool_start final : public identity_step::step_impl {
     if (!result) {
       const auto code = result.error().code;
       const auto& message = result.error().message;
-      if (code == errc::invalid_argument && message.find("No such file") != std::string::npos)
+      if (code == errc::invalid_argument && mentions_errno(message, {ENOENT}))
         return fail(pb::Why::COPIES_NEED_LINUX, "it has no /bin/sh");
       return fail(pb::Why::GUEST_NOT_HELD,
                   code == errc::cancelled ? "the operation timed out" : message);

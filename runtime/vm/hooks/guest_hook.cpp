@@ -5,6 +5,7 @@
 #include <system_error>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/vm_job.hpp"
 #include "messages/guest_limits.hpp"
 #include "runtime/base/text/units.hpp"
@@ -152,7 +153,9 @@ error guest_hook::explain(const error& e) const {
         is_default_guest
             ? "run `blixard guest --agent` on the nodes, then `vm restart " + vm_.files.name + "`"
             : "if it has booted, install one in the guest: " +
-                  std::string{describe::agent_install_command});
+                  std::string{describe::agent_install_command},
+        {.cause =
+             is_default_guest ? error_cause::default_guest_lacks_agent : error_cause::unspecified});
   }
   if (e.code == errc::timeout)
     return make_error(e.code, agent + " does not respond",

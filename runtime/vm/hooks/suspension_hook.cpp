@@ -6,6 +6,7 @@
 #include "messages/domain/identity.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/errno_text.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/guard/shared/console.hpp"
 #include "runtime/vm/host/host.hpp"
@@ -23,9 +24,7 @@ bool is_fault_of_file(const error& why) {
 
 /// The same for what the guard and QEMU have reported.
 bool blames_host(std::string_view message) {
-  return mentions_shortage(message) ||
-         std::ranges::any_of(std::array{EACCES, EPERM, ENOSPC},
-                             [message](int code) { return message.contains(system_text(code)); });
+  return mentions_shortage(message) || mentions_errno(message, {EACCES, EPERM, ENOSPC});
 }
 
 }  // namespace

@@ -155,8 +155,7 @@ void lifecycle::exited(const exit_info& info, std::uint64_t now_ms) {
   if (before == condition::stopping && stop_failure_.code() == pb::Why::NOTHING) {
     failures_ = 0;
     why_ = stop_timed_out_ ? make_reason(pb::Why::NOT_STOPPED, {stop_timeout_ms()}) : pb::Why{};
-    if (stop_timed_out_ && stall_)
-      why_ = verbatim_reason(std::string{killed_while_stalled} + stall_->what);
+    if (stop_timed_out_ && stall_) why_.set_said(stall_->what);
   } else if (before == condition::stopping) {
     fail(with_tail(std::exchange(stop_failure_, {}), info.tail), false, now_ms);
   } else {

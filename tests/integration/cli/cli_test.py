@@ -320,7 +320,7 @@ class Ctl(WithNode):
         for rule in ("dmz-a", "dmz-b"):
             code, out, _ = self.ctl("rule", "create", rule, "--network", "dmz", "--from-tenant", "crm")
             self.assertEqual(code, 0)
-            self.assertIn(f"warning: rule {rule} has no effect: no VM matches its destination yet", out)
+            self.assertIn(f"warning: rule {rule}: no VM matches its destination yet", out)
         for _ in range(2):
             hint = self.json("network", "delete", "dmz")[1]["error"]["hint"]
             self.assertEqual(self.ctl(*hint.split("`")[1].split())[0], 0, hint)

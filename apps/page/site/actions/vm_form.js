@@ -43,13 +43,12 @@ export function edit(vm) {
 }
 
 /** Returns the changed fields that can have to wait for the next start. A reset counts as its setting. */
-const changesAtNextStart = values => commands.get('vm set').fields.filter(({ name, effect, edit: rule }) =>
-  effect.endsWith('at the next start') &&
-  [name, ...Object.keys(rule.reset ?? {}), rule.remove?.parameter].some(one => one in values));
+const changesAtNextStart = values => commands.get('vm set').fields.filter(({ name, edit: rule }) =>
+  rule.restart && [name, ...Object.keys(rule.reset ?? {}), rule.remove?.parameter].some(one => one in values));
 
 function restartNote(values) {
   const labels = isCertain => changesAtNextStart(values)
-    .filter(field => isCertain === (field.effect === 'at the next start')).map(labelOf);
+    .filter(field => isCertain === (field.edit.restart === 'always')).map(labelOf);
   const [certain, possible] = [labels(true), labels(false)];
   if (!certain.length && !possible.length) return badge('good', 'check', 'The changes take effect immediately.');
   return badge('warn', 'clock', h('span', certain.length > 0 && `Needs a restart: ${certain.join(', ')}. `,

@@ -50,23 +50,20 @@ export function typedOf(field, value) {
 }
 
 /**
- * Returns the field that an error is about: the one whose flag it names, or else the one whose value it names. If the
- * user has `changed` only one field of an object, it is that one.
+ * Returns the field that an error is about: the one with its `flag`, or else one whose value is among its `names`. If
+ * the user has `changed` only one field of an object, it is that one.
  */
-export function fieldOfFailure({ code, message }, fields, values, changed = []) {
+export function fieldOfFailure({ code, flag, names = [] }, fields, values, changed = []) {
   if (!['invalid_argument', 'not_found', 'already_exists', 'permission_denied', 'invalid_state'].includes(code)) {
     return undefined;
   }
   if (changed.length === 1) return changed[0];
   const given = fields.filter(field => (field.name in values || changed.includes(field)) && !field.isUpload);
-  const flags = message.match(/--[a-z0-9-]+/g) ?? [];
-  const subject = message.replace(/ of tenant '[^']*'/, '');  // that only qualifies the object's name
-  const words = subject.toLowerCase().split(/['"]/).filter((_, i) => i % 2).concat(subject.split(' ').at(-1));
-  const isNamed = field => [values[field.name]].flat().some(value => words.includes(String(value).toLowerCase()));
-  const named = given.filter(isNamed);
-  return flags.map(flag => given.find(field => field.flag === flag)).find(Boolean) ??
-    (code === 'permission_denied' || code === 'invalid_state' ? undefined
-      : named.find(field => message.includes(field.name)) ?? named[0]);
+  const isNamed = value => names.some(name => name.toLowerCase() === String(value).toLowerCase());
+  const named = given.filter(field => [values[field.name]].flat().some(isNamed));
+  // A new object may have the name of one that it refers to, as in `vm create debian --image debian`.
+  const reference = code === 'not_found' && named.find(field => field.flag);
+  return given.find(field => flag && field.flag === flag) ?? (reference || named[0]);
 }
 
 export const failureText = ({ message, hint, command }) =>

@@ -19,6 +19,8 @@ export class Failure extends Error {
     this.command = command;
     this.code = error.code;
     this.hint = error.hint;
+    this.flag = error.flag;
+    this.names = error.names;
     this.result = result;
     this.migration = migration;
     this.mayHaveHappened = op === 'info';

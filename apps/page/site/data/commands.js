@@ -63,7 +63,6 @@ function fieldOf(member) {
     flag,
     valueName: member['x-value'] ?? '',  // for example, HOST:GUEST
     help: text.replace(/; see `[^`]*`/, '') + (effect && ` (${effect})`),
-    effect,
     group,
     defaultValue: member['x-default'] ?? '',
     choices: choices ?? items?.enum,

@@ -117,7 +117,7 @@ function settingInputs(form) {
 const problemsView = ({ problems }) => fullWidth({ key: 'problems' }, problems.map(({ message, hint, acceptable }) =>
   h('div.notice', { class: acceptable ? 'warn' : 'bad', role: 'alert' },
     h('h3', sentenceView(message, IMPORT_COMMAND)),
-    hint && !hint.includes('--files') && h('p', sentenceView(hint, IMPORT_COMMAND)))));
+    hint && h('p', sentenceView(hint, IMPORT_COMMAND)))));
 
 const changeView = (was, becomes) =>
   inertMessageView([...new Set([was, becomes])].filter(Boolean).join(' → '), IMPORT_COMMAND);

@@ -53,7 +53,7 @@ checked add_pool_limits(const invocation& i, pb::QuotaSet& to) {
     const auto equals = text.find('=');
     const auto name = text.substr(0, equals);
     if (equals == std::string::npos || !is_dns_label(name))
-      return refuse("--pool: " + build::quoted(text) + " is not POOL=SIZE", "such as ssd=100G");
+      return refuse_value("--pool", build::quoted(text) + " is not POOL=SIZE", "such as ssd=100G");
     if (text.substr(equals + 1) == "none") {
       to.add_lift_pools(name);
       continue;

@@ -44,7 +44,8 @@ bool is_user_name(std::string_view text) {
 checked read_kept_tokens(const invocation& i, google::protobuf::RepeatedPtrField<std::string>& to) {
   for (const auto& id : i.values("--keep")) {
     if (!is_token_id(id))
-      return refuse("--keep: that is not a token ID", "`token list` shows the IDs, such as 7f3a9c");
+      return refuse_value("--keep", "that is not a token ID",
+                          "`token list` shows the IDs, such as 7f3a9c");
     *to.Add() = id;
   }
   return {};

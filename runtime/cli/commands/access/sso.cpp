@@ -69,11 +69,11 @@ checked check_issuer(const invocation& i) {
   const auto url = url_flag(i, "--issuer", {"https", "http"});
   if (!url) return tl::unexpected(url.error());
   if (url->scheme != "https" && !url->is_loopback())
-    return refuse("--issuer must use https", "--ca-file trusts your own CA");
+    return refuse_flag("--issuer", "must use https", "--ca-file trusts your own CA");
   if (url->has_user || i.value("--issuer")->find_first_of("?#") != std::string::npos ||
       i.value("--issuer")->find("/.well-known/") != std::string::npos)
-    return refuse("--issuer must be only the issuer",
-                  "that is the URL in front of /.well-known/openid-configuration");
+    return refuse_flag("--issuer", "must be only the issuer",
+                       "that is the URL in front of /.well-known/openid-configuration");
   return {};
 }
 
@@ -84,7 +84,7 @@ result set_sso(const invocation& i, const request_context& c) {
   sso.set_client_id(i.value("--client-id").value_or(""));
   sso.set_cli_client_id(i.value("--cli-client-id").value_or(""));
   if (i.has("--cli-secret-file") && !i.has("--cli-client-id"))
-    return refuse("--cli-secret-file needs --cli-client-id");
+    return refuse_flag("--cli-secret-file", "needs --cli-client-id");
   sso.set_groups_claim(i.value("--groups-claim").value_or(""));
   if (const auto scope = i.value("--scope"))
     sso.set_scope((" " + *scope + " ").find(" openid ") == std::string::npos ? "openid " + *scope

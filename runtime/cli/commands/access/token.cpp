@@ -75,7 +75,7 @@ tl::expected<pb::TokenCreate, error> token_command_of(const invocation& i) {
   if (!seconds) return at_flag(flag, seconds.error());
   pb::TokenCreate out;
   out.set_lasts_seconds(*seconds);
-  if (out.lasts_seconds() == 0) return refuse(flag + " must be at least a second");
+  if (out.lasts_seconds() == 0) return refuse_flag(flag, "must be at least a second");
   if (!is_node_invite(i)) {
     if (!is_dns_label(i.arg(0)) && (!is_sso_user(i.arg(0)) || !is_utf8(i.arg(0))))
       return refuse(build::quoted(i.arg(0)) + " is not a valid name", label_hint(i.arg(0)));
@@ -88,7 +88,7 @@ tl::expected<pb::TokenCreate, error> token_command_of(const invocation& i) {
   const auto count = number_flag(i, "--count", join_token_count, 1);
   if (!count) return tl::unexpected(count.error());
   if (*id != 0 && *count > 1)
-    return refuse("--id allows only one join token", "omit --count or --id");
+    return refuse_flag("--id", "allows only one join token", "omit --count or --id");
   out.set_host(*id);
   return out;
 }

@@ -262,21 +262,22 @@ std::ptrdiff_t voters_in(const pb::ClusterStatus& s) {
   return std::ranges::count_if(s.members(), is_voter);
 }
 
+struct no_vote {
+  std::string code;  // a JSON value, which must not change
+  std::string text = code;
+};
+
 /// Returns why a learner has no vote, as far as the answer shows. Zones and hosts determine which
-/// learner fills a vacancy. The results are JSON values and must not change.
-std::string why_no_vote(const pb::ClusterStatus& s, const pb::MemberStatus& m) {
+/// learner fills a vacancy.
+no_vote why_no_vote(const pb::ClusterStatus& s, const pb::MemberStatus& m) {
   constexpr std::uint64_t lag_max = 100;  // same as in consensus::membership
   if (m.role() != "learner") return {};
-  if (!is_healthy_state(m.state())) return m.state();
-  if (!m.progress().empty() && m.match_index() + lag_max < s.commit_index()) return "not caught up";
+  if (!is_healthy_state(m.state())) return {m.state()};
+  if (!m.progress().empty() && m.match_index() + lag_max < s.commit_index())
+    return {"not caught up"};
   const bool are_enough = s.voters() != 0 && std::cmp_greater_equal(voters_in(s), s.voters());
-  return are_enough ? "enough others do" : "soon";
-}
-
-/// Translates a result of why_no_vote() for the text output.
-std::string no_vote_text(const std::string& why) {
-  if (why == "enough others do") return "enough voters";
-  return why == "soon" ? "promotion pending" : why;
+  return are_enough ? no_vote{"enough others do", "enough voters"}
+                    : no_vote{"soon", "promotion pending"};
 }
 
 /// Renders the member table. `all` adds the log position and in-flight messages, for
@@ -297,7 +298,7 @@ std::string members_text(const pb::ClusterStatus& s, bool all) {
     if (named) row.push_back(m.name());
     row.insert(row.end(),
                {m.address(), m.role(), m.is_drained() ? "drained" : m.state(), m.version()});
-    if (!all_vote) row.push_back(dash_if(is_voter(m), no_vote_text(why_no_vote(s, m))));
+    if (!all_vote) row.push_back(dash_if(is_voter(m), why_no_vote(s, m).text));
     if (all)
       row.insert(
           row.end(),
@@ -413,7 +414,7 @@ json status_json(const command_result& r) {
                      {"window_bytes", m.window_bytes()},
                      {"inflight_bytes", m.inflight_bytes()},
                      {"ack_delay_us", m.ack_delay_us()},
-                     {"no_vote", why_no_vote(s, m)},
+                     {"no_vote", why_no_vote(s, m).code},
                      {"name", m.name()},
                      {"certificate_ends", m.certificate_ends()}});
   json out{{"cluster_id", hex_digits(s.cluster_id())},

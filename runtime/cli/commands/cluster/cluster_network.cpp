@@ -43,7 +43,7 @@ result first_path_request(const invocation& i, const request_context& c) {
     return node_number(*node).map(
         [&](std::uint64_t id) { return path_request(node_id{id}, i.has("--speed"), c); });
   if (i.has("--speed"))
-    return refuse("--speed needs --node", "such as `cluster network --node 2 --speed`");
+    return refuse_flag("--speed", "needs --node", "such as `cluster network --node 2 --speed`");
   return path_request({}, false, c);
 }
 

@@ -67,17 +67,17 @@ checked set_new_node_field(std::string_view key, std::string_view value,
   if (key == "label") {
     const auto equals = value.find('=');
     if (equals == 0 || equals == std::string_view::npos)
-      return refuse("--add: the label " + build::quoted(value) + " is not KEY=VALUE",
-                    "such as label=gpu=yes");
+      return refuse_value("--add", "the label " + build::quoted(value) + " is not KEY=VALUE",
+                          "such as label=gpu=yes");
     return label(value.substr(0, equals), value.substr(equals + 1));
   }
   if (key != "vcpus" && key != "memory" && key != "disk")
-    return refuse("--add: " + build::quoted(key) + " is not vcpus, memory, disk, zone or label",
-                  add_example);
+    return refuse_value("--add", build::quoted(key) + " is not vcpus, memory, disk, zone or label",
+                        add_example);
   const auto amount = key == "vcpus" ? parse_unsigned(value) : parse_memory_or_disk_size(value);
   if (!amount) return at_flag("--add " + std::string{key}, amount.error());
   if (*amount == 0)
-    return refuse("--add: " + std::string{key} + " must be more than 0", add_example);
+    return refuse_value("--add", std::string{key} + " must be more than 0", add_example);
   if (key == "vcpus") node.set_vcpus(*amount);
   if (key == "memory") node.set_memory_bytes(*amount);
   if (key == "disk") node.set_disk_bytes(*amount);
@@ -91,14 +91,15 @@ checked fill_new_node(std::string_view text, pb::WhatIf::NewNode& node) {
     text.remove_prefix(std::min(text.size(), part.size() + 1));
     const auto equals = part.find('=');
     if (equals == std::string_view::npos)
-      return refuse("--add: " + build::quoted(part) + " is not KEY=VALUE", add_example);
+      return refuse_value("--add", build::quoted(part) + " is not KEY=VALUE", add_example);
     const auto key = part.substr(0, equals);
     if (key != "label" && !given.insert(key).second)
-      return refuse("--add: " + excerpt(key) + " is given twice", "give --add once for each node");
+      return refuse_value("--add", excerpt(key) + " is given twice",
+                          "give --add once for each node");
     if (auto ok = set_new_node_field(key, part.substr(equals + 1), node); !ok) return ok;
   }
   if (node.vcpus() == 0 || node.memory_bytes() == 0)
-    return refuse("--add needs vcpus and memory", add_example);
+    return refuse_flag("--add", "needs vcpus and memory", add_example);
   return {};
 }
 
@@ -127,8 +128,8 @@ result cluster_plan(const invocation& i, const request_context& c) {
     what.set_back(*node);
   }
   if (i.has("--keep-replicas") && what.drain().empty())
-    return refuse("--keep-replicas needs --drain",
-                  "such as `cluster plan --drain 2 --keep-replicas`");
+    return refuse_flag("--keep-replicas", "needs --drain",
+                       "such as `cluster plan --drain 2 --keep-replicas`");
   what.set_keep_replicas(i.has("--keep-replicas"));
   if (what.ByteSizeLong() == 0)
     return refuse(

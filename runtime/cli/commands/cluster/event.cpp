@@ -138,8 +138,8 @@ tl::expected<pb::EventList, error> event_filter(const invocation& i, std::int64_
   if (!until) return tl::unexpected(until.error());
   if (i.has("--until")) out.set_until_ms(now_ms - static_cast<std::int64_t>(*until));
   if (i.has("--until") && i.has("--since") && *until >= *since)
-    return refuse("--until must be more recent than --since",
-                  "both count back from now, as in --since 2h --until 1h");
+    return refuse_flag("--until", "must be more recent than --since",
+                       "both count back from now, as in --since 2h --until 1h");
   if (i.has("--until") && i.has("--wait")) return refuse("give --until or --wait, not both");
   if (const auto ok = fill_cursor_and_limit(i, out); !ok) return tl::unexpected(ok.error());
   const auto wait = time_flag(i, "--wait");

@@ -59,7 +59,7 @@ tl::expected<pb::MaintenanceStart, error> maintenance_request_of(const invocatio
   }
   out.set_resume(i.has("--resume"));
   if (out.resume() && !i.args.empty())
-    return refuse("--resume continues with the remaining nodes, so it takes no NODE");
+    return refuse_flag("--resume", "continues with the remaining nodes, so it takes no NODE");
   out.set_allow_restarts(i.has("--allow-restarts"));
   const auto seconds = seconds_flag(i, "--step-timeout", step_timeout_max_seconds);
   if (!seconds) return tl::unexpected(seconds.error());

@@ -58,7 +58,7 @@ result cordon(const invocation& i, const request_context& c) {
 /// Returns pb::NodeDrain.keep_replicas_seconds.
 tl::expected<std::uint32_t, error> keep_replicas_seconds(const invocation& i) {
   if (!i.has("--for")) return i.has("--keep-replicas") ? default_keep_replicas_seconds : 0;
-  if (!i.has("--keep-replicas")) return refuse("--for needs --keep-replicas");
+  if (!i.has("--keep-replicas")) return refuse_flag("--for", "needs --keep-replicas");
   return seconds_flag(i, "--for", keep_replicas_max_seconds);
 }
 

@@ -124,7 +124,7 @@ checked fill_destination(const invocation& i, pb::Notifier& to) {
       is_mail ? url_flag(i, flag, {"smtp", "smtps"}) : url_flag(i, flag, {"https", "http"});
   if (!url) return tl::unexpected(url.error());
   if (is_mail && url->has_user)
-    return refuse("--smtp must not contain a user", "use --user and --secret-file");
+    return refuse_flag("--smtp", "must not contain a user", "use --user and --secret-file");
   to.set_url(*i.value(flag));
   to.set_server(std::string{url->scheme} + "://" + std::string{url->host});
   for (const auto& [other, needed] : {std::pair{"--format", "--webhook"},
@@ -141,7 +141,7 @@ checked fill_destination(const invocation& i, pb::Notifier& to) {
   to.set_format(static_cast<pb::Notifier::Format>(std::ranges::find(webhook_formats, format) -
                                                   webhook_formats.begin()));
   if (to.format() == pb::Notifier::SLACK && i.has("--secret-file"))
-    return refuse("--format slack takes no --secret-file: its URL is the secret");
+    return refuse_flag("--format", "slack takes no --secret-file: its URL is the secret");
   const auto every = seconds_flag(i, "--every", 86'400);
   if (!every) return tl::unexpected(every.error());
   if (to.type() == pb::Notifier::HEARTBEAT) to.set_every_seconds(*every != 0 ? *every : 60);
@@ -159,22 +159,22 @@ bool is_mail_address(std::string_view text) {
 
 checked fill_mail(const invocation& i, pb::Notifier& to) {
   if (to.type() != pb::Notifier::SMTP) return {};
-  if (!i.has("--to")) return refuse("--smtp needs --to", "such as --to ops@example.org");
+  if (!i.has("--to")) return refuse_flag("--smtp", "needs --to", "such as --to ops@example.org");
   if (i.has("--user") != i.has("--secret-file"))
     return refuse("give --user and --secret-file together");
   const auto mode = i.value("--tls") == "auto" ? "" : i.value("--tls").value_or("");
   to.set_tls(
       static_cast<pb::Notifier::Tls>(std::ranges::find(tls_modes, mode) - tls_modes.begin()));
   if (to.tls() > pb::Notifier::REQUIRED && (i.has("--user") || i.has("--ca-file")))
-    return refuse("--tls " + mode + " cannot be combined with --user or --ca-file",
-                  "a password is sent only over a verified connection");
+    return refuse_flag("--tls", mode + " cannot be combined with --user or --ca-file",
+                       "a password is sent only over a verified connection");
   if (to.tls() == pb::Notifier::OFF && to.url().starts_with("smtps"))
     return refuse("smtps:// always uses TLS", "use smtp:// with --tls off");
   for (const auto* flag : {"--to", "--from"})
     for (const auto& address : i.values(flag))
       if (!is_mail_address(address))
-        return refuse(std::string{flag} + ": " + build::quoted(address) + " is not a mail address",
-                      "give one plain address for each flag, such as ops@example.org");
+        return refuse_value(flag, build::quoted(address) + " is not a mail address",
+                            "give one plain address for each flag, such as ops@example.org");
   for (const auto& address : i.values("--to")) to.add_to(address);
   to.set_from(i.value("--from").value_or(to.to(0)));
   to.set_user(i.value("--user").value_or(""));
@@ -201,7 +201,8 @@ checked fill_alert_filters(const invocation& i, pb::Notifier& to) {
   }
   for (const auto& name : i.values("--tenant")) {
     if (!is_dns_label(name))
-      return refuse("--tenant: " + build::quoted(name) + " is not a valid name", label_hint(name));
+      return refuse_value("--tenant", build::quoted(name) + " is not a valid name",
+                          label_hint(name));
     to.add_tenants(name);
   }
   return {};
@@ -389,9 +390,9 @@ class notifier_test final : public procedure {
 
  private:
   static std::string hint_for(const pb::Notifier& target) {
-    if (target.test_failure().starts_with("the server answered")) return {};
-    if (target.test_failure().find("certificate") == std::string::npos)
+    if (target.test_fault() == pb::DELIVERY_FAULT_UNREACHABLE)
       return "the leader sends the messages, so every node must be able to reach the server";
+    if (target.test_fault() != pb::DELIVERY_FAULT_CERTIFICATE) return {};
     return std::string{"give the target its CA with --ca-file"} +
            (target.type() == pb::Notifier::SMTP && target.user().empty()
                 ? ", or use --tls unverified"

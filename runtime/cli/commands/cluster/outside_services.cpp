@@ -30,8 +30,8 @@ tl::expected<url_parts, error> url_flag(const invocation& i, std::string_view fl
   std::string expected;
   for (const auto scheme : schemes)
     expected += (expected.empty() ? "" : " or ") + std::string{scheme} + "://HOST";
-  return build::refuse(std::string{flag} + " is not a valid URL",
-                       "it starts with " + expected + ", and has no spaces");
+  return build::refuse_flag(flag, "is not a valid URL",
+                            "it starts with " + expected + ", and has no spaces");
 }
 
 tl::expected<std::string, error> ca_certificates_of(const invocation& i) {
@@ -40,9 +40,10 @@ tl::expected<std::string, error> ca_certificates_of(const invocation& i) {
   auto text = text_of_file(i, ca_file_flag.name, *file);
   if (!text) return text;
   if (text->find("PRIVATE KEY") != std::string::npos)
-    return build::refuse("--ca-file contains a private key", "give only the CA's certificate");
+    return build::refuse_flag("--ca-file", "contains a private key",
+                              "give only the CA's certificate");
   if (text->find("-----BEGIN CERTIFICATE-----") == std::string::npos)
-    return build::refuse("--ca-file contains no certificate in PEM format");
+    return build::refuse_flag("--ca-file", "contains no certificate in PEM format");
   return text;
 }
 
@@ -52,11 +53,11 @@ tl::expected<std::string, error> secret_of(const invocation& i, const std::strin
   auto text = text_of_file(i, flag, *file);
   // The error would show a secret that was typed in place of the file's name.
   if (!text)
-    return build::refuse(flag + ": cannot read that file as text",
-                         "name a file that contains the secret");
+    return build::refuse_value(flag, "cannot read that file as text",
+                               "name a file that contains the secret");
   text->erase(text->find_last_not_of(" \t\n") + 1);
   if (text->empty() || std::ranges::any_of(*text, [](unsigned char c) { return c < ' '; }))
-    return build::refuse(flag + " must contain the secret as its only line");
+    return build::refuse_flag(flag, "must contain the secret as its only line");
   return text;
 }
 

@@ -7,6 +7,7 @@
 #include <set>
 #include <sstream>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/link_faults.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
@@ -339,11 +340,16 @@ class selftest {
     });
   }
 
-  /// Omits hints that are about the test VM, which is deleted by the time they are read.
-  [[nodiscard]] verdict failure_of(const tested_node& node, const error& why) const {
-    const auto hint = why.hint.substr(0, why.hint.find(", then "));
-    const bool is_useful = !hint.empty() && hint.find(prefix_) == std::string::npos;
-    return verdict::failed(why.message, is_useful ? hint : node.see_log());
+  /// Keeps only the hints of refusals. The others are about the test VM, which is deleted by the
+  /// time they are read.
+  [[nodiscard]] static verdict failure_of(const tested_node& node, const error& why) {
+    if (why.details.cause == error_cause::default_guest_lacks_agent)
+      return verdict::failed(why.message, "run `blixard guest --agent` on the nodes");
+    const bool is_refusal = why.code == errc::permission_denied ||
+                            why.code == errc::quota_exceeded || why.code == errc::unplaceable ||
+                            why.code == errc::unsupported || why.code == errc::invalid_argument;
+    return verdict::failed(why.message,
+                           is_refusal && !why.hint.empty() ? why.hint : node.see_log());
   }
 
   /// Returns the next node with a running test VM, in a ring, or null if there is no other.

@@ -74,8 +74,8 @@ build::checked add_task_filters(const invocation& i, pb::TaskList& to) {
   for (const auto& kind : i.values("--kind")) {
     const auto* const found = std::find(task_kinds.begin() + 1, task_kinds.end(), kind);
     if (found == task_kinds.end())
-      return build::refuse("--kind: " + build::quoted(kind) + " is not a task kind",
-                           "see `help task list`");
+      return build::refuse_value("--kind", build::quoted(kind) + " is not a task kind",
+                                 "see `help task list`");
     to.add_kinds(static_cast<pb::Task::Kind>(found - task_kinds.begin()));
   }
   return {};

@@ -70,8 +70,8 @@ tl::expected<pb::Top, error> top_options_of(const invocation& i) {
   if (i.spec->group != "vm") return out;
   out.set_tenant(i.value("--tenant").value_or(""));
   if (i.has("--tenant") && !is_dns_label(out.tenant()))
-    return build::refuse("--tenant: " + build::quoted(out.tenant()) + " is not a valid name",
-                         label_hint(out.tenant()));
+    return build::refuse_value("--tenant", build::quoted(out.tenant()) + " is not a valid name",
+                               label_hint(out.tenant()));
   const auto most = build::limit_flag(i);
   if (!most) return tl::unexpected(most.error());
   out.set_limit(*most == 0 ? static_cast<std::uint32_t>(limits::list_max_items) : *most);

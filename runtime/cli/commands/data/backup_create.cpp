@@ -17,8 +17,8 @@ tl::expected<std::uint64_t, error> download_rate_of(const invocation& i) {
   const auto rate = parse_rate(text == "none" ? "0" : text);
   if (!rate) return build::at_flag("--limit-download", rate.error());
   if (*rate == 0 || *rate >= 10 * limits::KiB) return rate;
-  return build::refuse("--limit-download: " + build::quoted(text) + " is less than 10K",
-                       "such as 10M");
+  return build::refuse_value("--limit-download", build::quoted(text) + " is less than 10K",
+                             "such as 10M");
 }
 
 backup_download::backup_download(const procedure_plan& plan)

@@ -31,13 +31,14 @@ tl::expected<pb::TestWishes, error> test_options_of(const invocation& i) {
     if (!ms) return build::at_flag("--within", ms.error());
     constexpr auto max_ms = std::uint64_t{test_limits::seconds} * 1000;
     if (*ms == 0 || *ms > max_ms)
-      return build::refuse("--within must be from 1s to " + format_duration_ms(max_ms));
+      return build::refuse_flag("--within", "must be from 1s to " + format_duration_ms(max_ms));
     out.set_seconds(static_cast<std::uint32_t>((*ms + 999) / 1000));
   }
   out.set_expect(i.value("--expect").value_or(""));
   if (i.has("--expect") && (out.expect().empty() || !is_in_bounds(out)))
-    return build::refuse("--expect: the text must have 1 to " +
-                         std::to_string(test_limits::expect_bytes) + " bytes");
+    return build::refuse_value(
+        "--expect",
+        "the text must have 1 to " + std::to_string(test_limits::expect_bytes) + " bytes");
   return out;
 }
 

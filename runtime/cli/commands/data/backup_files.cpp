@@ -88,8 +88,9 @@ tl::expected<pb::BackupRead, error> backup_read_of(const invocation& i) {
   }
   const auto names = parse_unsigned(i.value("--limit").value_or("1000"), browse_limits::page_size);
   const auto skipped = parse_unsigned(i.value("--after").value_or("0"), INT32_MAX);
-  if (names.value_or(0) == 0) return build::refuse("--limit must be from 1 to 1000");
-  if (!skipped) return build::refuse("--after must be the `next` value of the previous page");
+  if (names.value_or(0) == 0) return build::refuse_flag("--limit", "must be from 1 to 1000");
+  if (!skipped)
+    return build::refuse_flag("--after", "must be the `next` value of the previous page");
   out.set_names(static_cast<std::uint32_t>(*names));
   out.set_skipped(static_cast<std::uint32_t>(*skipped));
   return out;

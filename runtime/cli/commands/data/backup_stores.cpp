@@ -97,8 +97,8 @@ tl::expected<pb::StoreErrand, error> store_request_of(const invocation& i) {
     return refuse("specify the backups to delete with either --taken TIME or --all",
                   "see `" + command_about("backup list", tenant_of(i), i.args[0]) + "`");
   if (taken && taken->size() < sample_date.size())
-    return refuse("--taken: " + build::quoted(*taken) + " is not a complete date",
-                  "such as 2026-12-26 or 2026-12-26T02:00:07");
+    return refuse_value("--taken", build::quoted(*taken) + " is not a complete date",
+                        "such as 2026-12-26 or 2026-12-26T02:00:07");
   auto& removal = *out.mutable_remove();
   removal.set_tenant(tenant_of(i));
   removal.set_vm(i.args[0]);

@@ -107,8 +107,8 @@ checked fill_disk_name(const invocation& i, Message& message) {
   if (!is_dns_label(i.arg(0)))
     return refuse(quoted(i.arg(0)) + " is not the name of a disk", label_hint(i.arg(0)));
   if (!is_dns_label(tenant_of(i)))
-    return refuse("--tenant: " + build::quoted(tenant_of(i)) + " is not a name",
-                  label_hint(tenant_of(i)));
+    return refuse_value("--tenant", build::quoted(tenant_of(i)) + " is not a name",
+                        label_hint(tenant_of(i)));
   message.set_tenant(tenant_of(i));
   message.set_name(i.args[0]);
   return {};
@@ -118,13 +118,13 @@ template <class Message>
 checked fill_pool(const invocation& i, Message& message) {
   const auto pool = i.value("--pool");
   if (pool && !is_dns_label(*pool))
-    return refuse("--pool: " + build::quoted(*pool) + " is not a name", label_hint(*pool));
+    return refuse_value("--pool", build::quoted(*pool) + " is not a name", label_hint(*pool));
   message.set_pool(pool.value_or(""));
   return {};
 }
 
 tl::unexpected<error> size_is_missing() {
-  return refuse("--size is missing", "such as --size 50G");
+  return refuse_flag("--size", "is missing", "such as --size 50G");
 }
 
 result disk_create(const invocation& i, const request_context& c) {
@@ -194,12 +194,12 @@ std::unique_ptr<procedure> follow_disk_move(const procedure_plan& plan,
 }
 
 result disk_move(const invocation& i, const request_context& c) {
-  if (!i.has("--pool")) return refuse("--pool is missing", "see `pool list`");
+  if (!i.has("--pool")) return refuse_flag("--pool", "is missing", "see `pool list`");
   pb::Command command;
   auto& move = *command.mutable_disk_move();
   move.set_live(i.has("--live"));
   move.set_in_place(i.has("--in-place"));
-  if (move.in_place() && !move.live()) return refuse("--in-place needs --live");
+  if (move.in_place() && !move.live()) return refuse_flag("--in-place", "needs --live");
   const auto ok = fill_disk_name(i, move).and_then([&] { return fill_pool(i, move); });
   if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
@@ -271,7 +271,7 @@ result disk_delete(const invocation& i, const request_context& c) {
   pb::Command command;
   if (id.empty()) {
     if (i.has("--node"))
-      return refuse("--node applies only to leftover files, specified by their id");
+      return refuse_flag("--node", "applies only to leftover files, specified by their id");
     if (auto ok = fill_disk_name(i, *command.mutable_disk_delete()); !ok)
       return tl::unexpected(ok.error());
     return propose(frame_kind::command, command, c);

@@ -51,11 +51,10 @@ result recovery_of(const std::string& id, const invocation& i, const request_con
 
 result disk_recover(const invocation& i, const request_context& c) {
   if (i.has("--all") && (!i.args.empty() || i.has("--as")))
-    return refuse("--all takes neither an ID nor --as");
+    return refuse_flag("--all", "takes neither an ID nor --as");
   for (const auto* flag : {"--as", "--tenant", "--network"})
     if (const auto name = i.value(flag); name && !is_dns_label(*name))
-      return refuse(std::string{flag} + ": " + build::quoted(*name) + " is not a name",
-                    label_hint(*name));
+      return refuse_value(flag, build::quoted(*name) + " is not a name", label_hint(*name));
   const auto id = i.args.empty() ? std::string{} : parse_disk_id(i.args[0]);
   if (!i.args.empty() && id.empty())
     return refuse(build::quoted(i.args[0]) + " is not the ID of a disk",

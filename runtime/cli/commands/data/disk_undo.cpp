@@ -24,7 +24,8 @@ build::result disk_undo(const invocation& i, const request_context& c) {
   if (auto ok = build::check_vm(i); !ok) return tl::unexpected(ok.error());
   const auto set = parse_unsigned(i.value("--set").value_or("1")).value_or(0);
   if (set == 0 || set > UINT32_MAX)
-    return build::refuse("--set takes a number from 1 on", "`disk show NAME` lists the sets");
+    return build::refuse_flag("--set", "takes a number from 1 on",
+                              "`disk show NAME` lists the sets");
   pb::Command command;
   auto& undo = *command.mutable_disk_undo();
   undo.set_tenant(build::tenant_of(i));

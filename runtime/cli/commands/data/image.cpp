@@ -271,7 +271,7 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   if (owner != star) out.set_tenant(owner);
   const auto pool = i.value("--pool").value_or(std::string{default_pool});
   if (!is_dns_label(pool))
-    return refuse("--pool: " + build::quoted(pool) + " is not a name", label_hint(pool));
+    return refuse_value("--pool", build::quoted(pool) + " is not a name", label_hint(pool));
   out.set_pool(stored_pool(pool));
   const auto* vendor = vendor_image_of(i);
   const auto from = vendor == nullptr ? std::string{i.arg(1)}
@@ -285,8 +285,8 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
                   "such as image add mine ./mine.qcow2; these names need no source: " +
                       known_image_names(", "));
   if (on_node && !on_node->starts_with('/'))
-    return refuse("--on-node: " + build::quoted(*on_node) + " is not an absolute path",
-                  "the file is on the node's host, so its path must start with /");
+    return refuse_value("--on-node", build::quoted(*on_node) + " is not an absolute path",
+                        "the file is on the node's host, so its path must start with /");
   const auto sum = checksum_of(i, on_node.value_or(from));
   if (!sum) return tl::unexpected(sum.error());
   out.set_hash(*sum);

@@ -100,7 +100,8 @@ class image_add final : public procedure {
         (got.ok() && std::ranges::none_of(got.answer->images().items(), is_lost)))
       return finish_with(result_of(
           make_error(errc::already_exists, "image '" + inv_.args[0] + "' already exists",
-                     "choose another name, or run `image delete " + inv_.args[0] + "` first")));
+                     "choose another name, or run `image delete " + inv_.args[0] + "` first",
+                     {.names = {inv_.args[0]}})));
     if (!got.ok() && got.failure.code != errc::not_found) return finish_with(std::move(got));
     if (!file_) return begin_job({});
     stage_ = stage::permissions;

@@ -236,7 +236,8 @@ void set_keep(P& policy, std::uint32_t last, std::uint32_t days) {
 
 checked init_following(const invocation& i, P& policy) {
   if (i.has("--to") || i.has("--init") || !i.has("--from"))
-    return refuse("--do follow reads the target that --from names", "see `help policy create`");
+    return refuse_flag("--do", "follow reads the target that --from names",
+                       "see `help policy create`");
   policy.set_tenant(i.value("--tenant").value_or("*"));
   policy.set_every_minutes(15);
   policy.set_tests(true);
@@ -250,8 +251,8 @@ checked init_policy(const invocation& i, P& policy) {
   const auto known = split_choices(policy_create_flags.front().choices);
   const auto found = std::ranges::find(known, action);
   if (found == known.end())
-    return refuse("--do: " + build::quoted(action) +
-                  " is not backup, snapshot, start, stop or follow");
+    return refuse_value("--do",
+                        build::quoted(action) + " is not backup, snapshot, start, stop or follow");
   policy.set_action(static_cast<P::Action>(found - known.begin()));
   policy.set_tenant(i.value("--tenant").value_or(std::string{default_tenant}));
   policy.set_minute(2 * 60);
@@ -265,7 +266,7 @@ checked init_policy(const invocation& i, P& policy) {
     return refuse("--to, --secrets and --init are only for --do backup");
   if (policy.action() == P::START || policy.action() == P::STOP)
     return i.has("--at") ? checked{}
-                         : refuse("--do " + action + " needs --at", "such as --at 18:30");
+                         : refuse_flag("--do", action + " needs --at", "such as --at 18:30");
   set_keep(policy, 0, 7);
   if (policy.action() == P::SNAPSHOT) return {};
   if (!i.has("--to"))
@@ -295,7 +296,7 @@ tl::expected<pb::Command, error> policy_command_of(const invocation& i) {
   policy.set_name(i.args[0]);
   if (!is_new) command.set_tenant(i.value("--tenant").value_or(""));
   if (i.has("--merge-secrets") && !i.has("--secrets"))
-    return refuse("--merge-secrets needs --secrets");
+    return refuse_flag("--merge-secrets", "needs --secrets");
   change.set_merges_secrets(i.has("--merge-secrets"));
   if (i.has("--pause") && i.has("--resume"))
     return refuse("--pause and --resume cannot be combined");
@@ -331,7 +332,7 @@ result clear_policy(const invocation& i, const request_context& c) {
   clear.set_tenant(std::string{tenant_in(vm)});
   clear.set_vm(vm.substr(clear.tenant().empty() ? 0 : clear.tenant().size() + 1));
   if (i.has("--vm") && !is_dns_label(clear.vm()))
-    return refuse("--vm: " + build::quoted(vm) + " is not a name", label_hint(vm));
+    return refuse_value("--vm", build::quoted(vm) + " is not a name", label_hint(vm));
   return check_policy_name(i).map([&] { return propose(frame_kind::command, command, c); });
 }
 
@@ -471,8 +472,8 @@ class target_check final : public procedure {
     const bool is_empty = got.failure.code == errc::not_found;
     if (!got.ok() && is_empty && given_.is_meant_for_shell)
       return finish_with(
-          refuse("--secrets: a new target cannot have a secret with shell syntax",
-                 "write the value itself; in single quotes, the text is accepted as it is")
+          refuse_value("--secrets", "a new target cannot have a secret with shell syntax",
+                       "write the value itself; in single quotes, the text is accepted as it is")
               .value());
     if (!got.ok() && is_empty && is_known_ && !inv_.has("--init"))
       got.failure.hint += "; if its backups are lost, add --init to start over";

@@ -27,8 +27,8 @@ using P = pb::Policy;
 checked read_time(std::string_view text, P& to) {
   const auto minute = calendar::parse_time_of_day(text);
   if (!minute)
-    return refuse("--at: " + build::quoted(text) + " is not a time of day",
-                  "such as 02:00, 18:30 or 6:30pm");
+    return refuse_value("--at", build::quoted(text) + " is not a time of day",
+                        "such as 02:00, 18:30 or 6:30pm");
   to.set_minute(*minute);
   return {};
 }
@@ -39,9 +39,9 @@ checked read_interval(std::string_view text, P& to) {
   constexpr std::uint64_t day_ms = minute_ms * 60 * 24;
   const auto ms = text == "day" ? day_ms : parse_duration_ms(text).value_or(0);
   if (ms == 0 || ms % minute_ms != 0 || day_ms % ms != 0 || parse_fraction(text, {0, 1e9}))
-    return refuse("--every: " + build::quoted(text) +
-                      " is not a number of minutes or hours that divides a day",
-                  "such as 15m, 90m, 2h or 6h; --on selects days");
+    return refuse_value(
+        "--every", build::quoted(text) + " is not a number of minutes or hours that divides a day",
+        "such as 15m, 90m, 2h or 6h; --on selects days");
   to.set_every_minutes(static_cast<std::uint32_t>(ms % day_ms / minute_ms));
   return {};
 }
@@ -64,8 +64,8 @@ checked read_days(std::string_view text, P& to) {
     const auto first = index_of_day(range.substr(0, dash));
     const auto last = dash == std::string::npos ? first : index_of_day(range.substr(dash + 1));
     if (first == days.size() || last == days.size())
-      return refuse("--on: " + build::quoted(part) + " is not a day of the week",
-                    "such as mon-fri, sat,sun or daily");
+      return refuse_value("--on", build::quoted(part) + " is not a day of the week",
+                          "such as mon-fri, sat,sun or daily");
     for (auto day = first; day != last; day = (day + 1) % 7) all |= 1U << day;
     all |= 1U << last;
   }
@@ -76,8 +76,9 @@ checked read_days(std::string_view text, P& to) {
 checked read_zone(const std::string& text, P& to) {
   const auto zone = calendar::zone_named(text);
   if (!zone)
-    return refuse("--zone: " + build::quoted(text) + " is not a known time zone on this machine",
-                  "such as Europe/Berlin or UTC; `timedatectl list-timezones` lists all zones");
+    return refuse_value(
+        "--zone", build::quoted(text) + " is not a known time zone on this machine",
+        "such as Europe/Berlin or UTC; `timedatectl list-timezones` lists all zones");
   to.set_zone(*zone);
   return {};
 }
@@ -124,9 +125,10 @@ checked read_check_share(std::string_view text, P& to) {
                      : percent > 0.1 ? static_cast<std::uint64_t>(std::lround(100 / percent))
                                      : 0;
   if ((parts == 0 && text != "none" && percent != 0) || parts > check_parts_max)
-    return refuse("--check-share: " + build::quoted(text) + " is not a share from 1/" +
-                      std::to_string(check_parts_max) + " to all",
-                  "such as 1/100, 10% or none");
+    return refuse_value("--check-share",
+                        build::quoted(text) + " is not a share from 1/" +
+                            std::to_string(check_parts_max) + " to all",
+                        "such as 1/100, 10% or none");
   if (parts != default_check_parts) to.set_check_parts(static_cast<std::uint32_t>(parts));
   return {};
 }
@@ -135,8 +137,8 @@ checked read_upload(std::string_view text, P& to) {
   const auto bytes = parse_rate(text == "none" ? "0" : text);
   if (!bytes) return at_flag("--limit-upload", bytes.error());
   if ((*bytes != 0 && *bytes < 1024) || *bytes / 1024 > UINT32_MAX)
-    return refuse("--limit-upload: " + build::quoted(text) + " is not between 1K and 4T",
-                  "such as 10M");
+    return refuse_value("--limit-upload", build::quoted(text) + " is not between 1K and 4T",
+                        "such as 10M");
   to.set_upload_kib(static_cast<std::uint32_t>(*bytes / 1024));
   return {};
 }
@@ -146,9 +148,10 @@ checked read_upload(std::string_view text, P& to) {
 checked read_limit(std::string_view text, P& to) {
   const auto seconds = parse_duration_ms(text).value_or(0) / 1000;
   if (seconds == 0 || seconds > run_limit::most_seconds || parse_fraction(text, {0, 1e9}))
-    return refuse("--time-limit: " + build::quoted(text) + " is not a duration from 1s to " +
-                      run_limit::text_of(run_limit::most_seconds),
-                  "include the unit, such as 90m or 36h");
+    return refuse_value("--time-limit",
+                        build::quoted(text) + " is not a duration from 1s to " +
+                            run_limit::text_of(run_limit::most_seconds),
+                        "include the unit, such as 90m or 36h");
   to.set_limit_seconds(static_cast<std::uint32_t>(seconds));
   return {};
 }
@@ -163,7 +166,8 @@ checked read_switch(std::string_view text, P& to) {
 /// Parses --label, --vm and --all. Any of them replaces the policy's whole selection of VMs.
 checked read_selection(const invocation& i, pb::PolicySet& to) {
   const bool names_some = i.has("--label") || i.has("--vm");
-  if (names_some && i.has("--all")) return refuse("--all cannot be combined with --label or --vm");
+  if (names_some && i.has("--all"))
+    return refuse_flag("--all", "cannot be combined with --label or --vm");
   if (!names_some && !i.has("--all")) return {};
   constraints labels;
   if (auto ok = add_constraints(i, "--label", labels); !ok) return ok;
@@ -176,7 +180,7 @@ checked read_selection(const invocation& i, pb::PolicySet& to) {
   }
   for (const auto& vm : i.values("--vm")) {
     if (!is_dns_label(vm))
-      return refuse("--vm: " + build::quoted(vm) + " is not a name", label_hint(vm));
+      return refuse_value("--vm", build::quoted(vm) + " is not a name", label_hint(vm));
     to.mutable_policy()->add_vms(vm);
   }
   to.add_fields(P::kLabelsFieldNumber);
@@ -188,8 +192,8 @@ checked read_cluster(std::string_view text, P& to) {
   std::uint64_t id = 0;
   std::from_chars(text.data(), text.data() + text.size(), id, 16);
   if (text != "this" && (id == 0 || hex_digits(id) != text))
-    return refuse("--cluster: " + build::quoted(text) + " is not the whole id of a cluster",
-                  "see `backup list --from URL --secrets FILE`");
+    return refuse_value("--cluster", build::quoted(text) + " is not the whole id of a cluster",
+                        "see `backup list --from URL --secrets FILE`");
   to.set_followed_cluster(id);
   return {};
 }
@@ -197,8 +201,8 @@ checked read_cluster(std::string_view text, P& to) {
 checked read_late_after(std::string_view text, P& to) {
   const auto seconds = parse_duration_ms(text).value_or(0) / 1000;
   if (seconds == 0 || seconds > standby_limits::late_seconds || parse_fraction(text, {0, 1e9}))
-    return refuse("--late-after: " + build::quoted(text) + " is not a duration of up to a year",
-                  "include the unit, such as 45m or 26h");
+    return refuse_value("--late-after", build::quoted(text) + " is not a duration of up to a year",
+                        "include the unit, such as 45m or 26h");
   if (seconds != standby_limits::default_late_seconds)
     to.set_late_seconds(static_cast<std::uint32_t>(seconds));
   return {};
@@ -210,7 +214,7 @@ checked read_pairs(const invocation& i, std::string_view flag,
     if (text == "none") continue;
     const auto middle = text.find('=');
     if (middle == std::string::npos)
-      return refuse(std::string{flag} + ": " + build::quoted(text) + " is not OLD=NEW");
+      return refuse_value(flag, build::quoted(text) + " is not OLD=NEW");
     auto& pair = *to.Add();
     pair.set_from(text.substr(0, middle));
     pair.set_to(text.substr(middle + 1));

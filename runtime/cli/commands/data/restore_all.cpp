@@ -548,7 +548,7 @@ build::result build::restore_all(const invocation& i, const request_context& c) 
           flag == "--taken" ? "--before TIME goes back to an earlier time" : "");
   if (const auto valid = backup_choice_of(i); !valid) return tl::unexpected(valid.error());
   if (const auto pool = i.value("--pool"); pool && !is_dns_label(*pool))
-    return refuse("--pool: " + build::quoted(*pool) + " is not a name", "see `pool list`");
+    return refuse_value("--pool", build::quoted(*pool) + " is not a name", "see `pool list`");
   if (i.has("--replace") ? !i.has("--accept-loss") && !i.has("--cluster") : i.has("--accept-loss"))
     return refuse("for several VMs, --replace and --accept-loss go together",
                   "they replace only the disks that are lost; --replace --cluster ID fails back");

@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "runtime/backups/archive/restore_plan.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
@@ -66,9 +67,7 @@ command_result restore_trial::result_of(const pb::TrialResults::One& tried) cons
   if (!answer->ParseFromString(tried.answer()))
     answer->set_error(static_cast<std::uint32_t>(errc::internal));
   if (answer->error() != 0) {
-    out.failure = archive::explain_refusal(
-        *command_,
-        make_error(static_cast<errc>(answer->error()), answer->message(), answer->hint()));
+    out.failure = archive::explain_refusal(*command_, error_in(*answer));
     return out;
   }
   const auto differences = archive::describe_restore(manifest_, *command_, *answer);

@@ -135,9 +135,9 @@ class snapshot_create final : public procedure {
     }
     auto got = result_of(r);
     if (got.ok())
-      return finish_with(result_of(make_error(errc::already_exists,
-                                              "image '" + snapshot_->name() + "' already exists",
-                                              hint_for_taken_name(got.answer->images()))));
+      return finish_with(result_of(
+          make_error(errc::already_exists, "image '" + snapshot_->name() + "' already exists",
+                     hint_for_taken_name(got.answer->images()), {.names = {snapshot_->name()}})));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::JobStart what;
     what.set_lasts(true);
@@ -197,7 +197,7 @@ tl::expected<pb::SnapshotRestore, error> rollback_of(const invocation& i) {
   const auto wanted = snapshot_named_in(i);
   if (!wanted) return tl::unexpected(wanted.error());
   if (const auto saved = i.value("--save-as"); saved && !is_dns_label(*saved))
-    return refuse("--save-as: " + build::quoted(*saved) + " is not a name", label_hint(*saved));
+    return refuse_value("--save-as", build::quoted(*saved) + " is not a name", label_hint(*saved));
   if (i.has("--save-as") && i.has("--discard"))
     return refuse("--save-as and --discard cannot be combined");
   pb::SnapshotRestore out;

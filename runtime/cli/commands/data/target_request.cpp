@@ -64,7 +64,7 @@ tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string
   const auto url = i.value(flag);
   const auto file = i.value(secrets_flag.name);
   pb::BackupTarget out;
-  if (!url && file) return build::refuse("--secrets needs " + std::string{flag});
+  if (!url && file) return build::refuse_flag("--secrets", "needs " + std::string{flag});
   if (!url) return out;
   const auto target = check_target_url(*url);
   if (!target) return build::at_flag(flag, target.error());
@@ -100,8 +100,8 @@ tl::expected<pb::StoreErrand::Listing, error> backup_choice_of(const invocation&
   whole += midnight.substr(std::min(whole.size(), midnight.size()));
   out.set_before_ms(parse_utc(whole).value_or(0));
   if (ends_with_a_field && format_utc(out.before_ms()) == whole) return out;
-  return build::refuse("--before: " + build::quoted(*before) + " is not a time in UTC",
-                       "such as 2026-12-24 or '2026-12-24 18:00'");
+  return build::refuse_value("--before", build::quoted(*before) + " is not a time in UTC",
+                             "such as 2026-12-24 or '2026-12-24 18:00'");
 }
 
 std::string secrets_warning(const pb::BackupTarget& target) {

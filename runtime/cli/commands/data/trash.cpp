@@ -128,7 +128,7 @@ result build::vm_undelete(const invocation& i, const request_context& c) {
     return tl::unexpected(ok.error());
   if (const auto name = i.value("--as")) {
     if (!is_dns_label(*name))
-      return refuse("--as: " + build::quoted(*name) + " is not a name", label_hint(*name));
+      return refuse_value("--as", build::quoted(*name) + " is not a name", label_hint(*name));
     undelete.set_name(*name);
   }
   undelete.set_force(i.has("--force"));

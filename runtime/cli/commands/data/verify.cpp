@@ -245,7 +245,7 @@ build::result build::disk_verify(const invocation& i, const request_context& c) 
   if (const auto from = i.value("--from")) {
     const auto node = node_number(*from);
     if (!node) return at_flag("--from", node.error());
-    if (!i.has("--repair")) return refuse("--from needs --repair");
+    if (!i.has("--repair")) return refuse_flag("--from", "needs --repair");
     verify.set_from(*node);
   }
   verify.set_abort(i.has("--abort"));

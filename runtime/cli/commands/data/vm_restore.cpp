@@ -91,7 +91,8 @@ class restore_from_file final : public vm_from_files {
     if (got.ok())
       return finish_with(make_error(errc::already_exists,
                                     "VM '" + create_.spec().name() + "' already exists",
-                                    "restore under another name with `backup restore FILE NAME`"));
+                                    "restore under another name with `backup restore FILE NAME`",
+                                    {.names = {create_.spec().name()}}));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::VmCheck wanted;
     *wanted.mutable_create() = create_;
@@ -162,21 +163,21 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
   out.set_name(i.value("--as").value_or(std::string{i.arg(1)}));
   if (const auto& name = out.name(); (i.has("--as") || !name.empty()) && !is_dns_label(name))
     return refuse(build::quoted(name) + " is not a name", label_hint(name));
-  if (i.has("--accept-loss") && !i.has("--replace")) return refuse("--accept-loss needs --replace");
-  if (i.has("--restart") && !i.has("--replace")) return refuse("--restart needs --replace");
+  if (i.has("--accept-loss") && !i.has("--replace"))
+    return refuse_flag("--accept-loss", "needs --replace");
+  if (i.has("--restart") && !i.has("--replace")) return refuse_flag("--restart", "needs --replace");
   for (const std::string_view flag : {"--stopped", "--accept-loss"})
     if (i.has(flag) && i.has("--restart"))
-      return refuse(std::string{flag} + " cannot be combined with --restart");
+      return refuse_flag(flag, "cannot be combined with --restart");
   for (const std::string_view flag : {"--replace", "--no-publish", "--ip", "--port"})
     if (i.has(flag) && i.has("--disk"))
-      return refuse(std::string{flag} +
-                    " cannot be combined with --disk, which restores a detached disk");
+      return refuse_flag(flag, "cannot be combined with --disk, which restores a detached disk");
   out.set_disk(i.value("--disk").value_or(""));
   out.set_pool(i.value("--pool").value_or(""));
   if (i.has("--pool") && !is_dns_label(out.pool()))
-    return refuse("--pool: " + build::quoted(out.pool()) + " is not a name", "see `pool list`");
+    return refuse_value("--pool", build::quoted(out.pool()) + " is not a name", "see `pool list`");
   if (i.has("--dry-run") && i.has("--no-wait"))
-    return refuse("--dry-run cannot be combined with --no-wait");
+    return refuse_flag("--dry-run", "cannot be combined with --no-wait");
   for (const std::string_view flag : {"--no-publish", "--ip", "--port"})
     if (i.has(flag) && i.has("--replace"))
       return refuse(
@@ -192,8 +193,8 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
   for (auto address : i.values("--ip")) {
     if (address.ends_with("/32")) address.resize(address.size() - 3);
     if (!parse_ipv4(address))
-      return refuse("--ip: " + build::quoted(address) + " is not an IPv4 address",
-                    "such as 10.77.0.50");
+      return refuse_value("--ip", build::quoted(address) + " is not an IPv4 address",
+                          "such as 10.77.0.50");
     out.add_addresses(address);
   }
   pb::VmSpec spec;
@@ -209,7 +210,8 @@ tl::expected<pb::RestoreWishes, error> restore_options_of(const invocation& i) {
 result build::backup_restore(const invocation& i, const request_context& c) {
   if (restores_all(i)) return restore_all(i, c);
   if (i.has("--start"))
-    return refuse("--start is only for --all", "a single VM starts unless --stopped is given");
+    return refuse_flag("--start", "is only for --all",
+                       "a single VM starts unless --stopped is given");
   if (i.has("--vm") && !i.args.empty())
     return refuse("FILE and --vm cannot be combined", "to rename the restored VM, use --as NAME");
   if (i.has("--vm"))
@@ -220,8 +222,8 @@ result build::backup_restore(const invocation& i, const request_context& c) {
   for (const std::string_view flag : {"--taken", "--before", "--cluster", "--from", "--secrets",
                                       "--replace", "--disk", "--dry-run"})
     if (i.has(flag))
-      return refuse(std::string{flag} + " is for a backup on a target, not for a FILE",
-                    "use --vm VM instead of FILE");
+      return refuse_flag(flag, "is for a backup on a target, not for a FILE",
+                         "use --vm VM instead of FILE");
   const auto options = restore_options_of(i);
   if (!options) return tl::unexpected(options.error());
   pb::Command command;

@@ -184,7 +184,7 @@ result create_network(const invocation& i, const request_context& c) {
   if (!i.has("--subnet") && !i.has("--bridge"))
     return refuse("a network needs either --subnet or --bridge", "such as --subnet 10.88.0.0/24");
   if (i.has("--vlan") && !i.has("--bridge"))
-    return refuse("--vlan works only on a bridge", "give --bridge as well");
+    return refuse_flag("--vlan", "works only on a bridge", "give --bridge as well");
   pb::Command command;
   fill(i, *command.mutable_network_create());
   // The state machine splits "BRIDGE/VLAN" again (runtime/state/rules/network/networks.cpp).

@@ -91,8 +91,9 @@ checked add_port_range(std::string_view text, pb::Rule& rule) {
   if (text.ends_with("/tcp") || text.ends_with("/udp")) {
     const std::string protocol{text.substr(text.size() - 3)};
     if (!rule.protocol().empty() && rule.protocol() != protocol)
-      return refuse("--port " + std::string{text} + " conflicts with protocol " + rule.protocol(),
-                    "create one rule for each protocol");
+      return refuse_flag("--port",
+                         std::string{text} + " conflicts with protocol " + rule.protocol(),
+                         "create one rule for each protocol");
     rule.set_protocol(protocol);
     numbers.remove_suffix(4);
   }
@@ -101,8 +102,8 @@ checked add_port_range(std::string_view text, pb::Rule& rule) {
   const auto last =
       dash == std::string_view::npos ? first : parse_unsigned(numbers.substr(dash + 1), 65535);
   if (!first || !last || *first == 0 || *last < *first)
-    return refuse("--port: " + build::quoted(text) + " is not a valid port or port range",
-                  "such as 443, 8000-8100 or 80,443");
+    return refuse_value("--port", build::quoted(text) + " is not a valid port or port range",
+                        "such as 443, 8000-8100 or 80,443");
   auto& range = *rule.add_ports();
   range.set_first(static_cast<std::uint32_t>(*first));
   range.set_last(static_cast<std::uint32_t>(*last));
@@ -117,7 +118,8 @@ checked add_port_ranges(const invocation& i, pb::Rule& rule) {
       has_bare_port = has_bare_port || text.find('/') == std::string::npos;
     }
   if (has_bare_port && rule.protocol() == "udp" && !i.has("--protocol"))
-    return refuse("--port mixes UDP ports with TCP ports", "create one rule for each protocol");
+    return refuse_flag("--port", "mixes UDP ports with TCP ports",
+                       "create one rule for each protocol");
   return {};
 }
 
@@ -134,9 +136,9 @@ checked set_peer_range(const invocation& i, const std::string& flag, pb::Rule& r
   const auto prefix = prefix_around(*address, static_cast<unsigned>(bits));
   if (prefix) rule.set_from_addresses(prefix_text(*prefix));
   if (!prefix || prefix->first == *address) return {};
-  return refuse(flag + ": " + build::quoted(text) + " does not start its range",
-                "write " + to_text(*address) + " for that address, or " + prefix_text(*prefix) +
-                    " for the range");
+  return refuse_value(flag, build::quoted(text) + " does not start its range",
+                      "write " + to_text(*address) + " for that address, or " +
+                          prefix_text(*prefix) + " for the range");
 }
 
 checked check_direction(const invocation& i) {

@@ -6,8 +6,8 @@ build::checked parse_selector(const invocation& i, std::string_view flag, select
   for (const auto& text : i.values(flag)) {
     const auto equals = text.find('=');
     if (equals == std::string::npos || equals == 0)
-      return build::refuse(std::string(flag) + ": " + build::quoted(text) + " is not KEY=VALUE",
-                           "such as tier=web");
+      return build::refuse_value(flag, build::quoted(text) + " is not KEY=VALUE",
+                                 "such as tier=web");
     auto& label = *to.Add();
     label.set_key(text.substr(0, equals));
     label.set_value(text.substr(equals + 1));

@@ -339,8 +339,7 @@ settings settings_of(const pb::Access::Grant& grant) { return {{"role", {role_na
 
 std::string warning_of(const pb::Rule& rule) {
   if (rule.warning().empty()) return {};
-  return "rule " + rule.name() + " has no effect" +
-         (rule.warning().starts_with("on ") ? " " : ": ") + rule.warning();
+  return "rule " + rule.name() + ": " + rule.warning();
 }
 
 std::vector<std::string> object_warnings(const pb::Answer& answer) {

@@ -343,8 +343,9 @@ build::checked begin_plan(plan_context& context) {
     return build::refuse("--prune and --adopt need the name of a stack",
                          "add a line such as `stack: shop` to the file");
   if (options.prune && stack.objects.empty())
-    return build::refuse("--prune is refused for files that declare nothing",
-                         "it would delete the whole stack; check the path, and the files' content");
+    return build::refuse_flag(
+        "--prune", "is refused for files that declare nothing",
+        "it would delete the whole stack; check the path, and the files' content");
   context.plan.summary.set_stack(stack.stack);
   for (const auto& note : stack.notes) context.plan.summary.add_notes(note);
   for (const auto& one : stack.objects) {
@@ -357,7 +358,7 @@ build::checked begin_plan(plan_context& context) {
                         [](const auto* one) { return one->id.kind == planned_kind::VM; });
   for (const auto& vm : options.replace)
     if (!context.declared.contains(vm))
-      return build::refuse("--replace: the files do not declare " + printable(vm.label()));
+      return build::refuse_value("--replace", "the files do not declare " + printable(vm.label()));
   if (options.makes_room) find_contested(context);
   return prune(context, true);
 }
@@ -383,10 +384,11 @@ build::checked end_plan(plan_context& context) {
 }  // namespace
 
 void add_plan_warning(pb::Plan& plan, const object_id& about, const std::string& text) {
+  add_plan_warning(plan, about.label() + ": " + text);
+}
+
+void add_plan_warning(pb::Plan& plan, std::string line) {
   constexpr int warnings_max = 100;
-  const bool names_it = about.kind == planned_kind::RULE || about.kind == planned_kind::POLICY;
-  auto line =
-      names_it && text.find(about.name) != std::string::npos ? text : about.label() + ": " + text;
   if (plan.warnings_size() == warnings_max) line = "further warnings are not shown";
   if (plan.warnings_size() <= warnings_max && std::ranges::count(plan.warnings(), line) == 0)
     plan.add_warnings(std::move(line));

@@ -121,6 +121,8 @@ class stack_planner {
 
 /// Adds a warning once, up to a limit.
 void add_plan_warning(pb::Plan& plan, const object_id& about, const std::string& text);
+/// The same for a warning that names its object.
+void add_plan_warning(pb::Plan& plan, std::string line);
 
 /// Returns true if the running VM has changes that take effect only at its next start.
 [[nodiscard]] bool has_pending_changes(const pb::Vm& vm);

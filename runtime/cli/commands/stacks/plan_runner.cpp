@@ -199,10 +199,10 @@ void plan_runner::on_result(const plan_step& step, const command_result& r, task
       default_patience_ms + (r.answer ? shutdown_allowance_ms(r.answer->vm()) : 0));
   if (now.mono_ms - progress_ms_ < patience_ms) return to_repeat_.push_back(&step);
   has_given_up_ = has_given_up_ || !r.ok();
-  fail(step, make_error(errc::timeout,
-                        "gave up after " + format_duration_ms(patience_ms) + " of waiting for " +
-                            waits_for_,
-                        "--timeout waits longer"));
+  record_failure(step, make_error(errc::timeout,
+                                  "gave up after " + format_duration_ms(patience_ms) +
+                                      " of waiting for " + waits_for_,
+                                  "--timeout waits longer"));
 }
 
 void plan_runner::leave_out(const plan_step& step, pb::Plan::Change::Outcome how) {
@@ -217,9 +217,12 @@ void plan_runner::leave_out(const plan_step& step, pb::Plan::Change::Outcome how
 }
 
 void plan_runner::fail(const plan_step& step, error why) {
+  why.message = printable(step.about.label()) + ": " + why.message;
+  record_failure(step, std::move(why));
+}
+
+void plan_runner::record_failure(const plan_step& step, error why) {
   leave_out(step, pb::Plan::Change::FAILED);
-  if (why.code != errc::timeout || !why.message.starts_with("gave up"))
-    why.message = printable(step.about.label()) + ": " + why.message;
   if (summary_.failures_size() < failures_max) summary_.add_failures(why.message);
   // If a command's outcome is unknown, so is what depends on it.
   has_given_up_ = has_given_up_ || summary_.failures_size() == failures_max ||

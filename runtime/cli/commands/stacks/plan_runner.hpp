@@ -38,6 +38,8 @@ class plan_runner final : public procedure {
   [[nodiscard]] std::string background_hint() const override;
 
  private:
+  /// Like fail(), for a message that already names the object.
+  void record_failure(const plan_step& step, error why);
   [[nodiscard]] task::step proceed(task_clock now);
   void send(const plan_step& step, task_clock now, task::step& out);
   [[nodiscard]] task::step forward(task::step inner, task_clock now);

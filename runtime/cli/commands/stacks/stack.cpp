@@ -147,7 +147,7 @@ tl::expected<plan_options, error> plan_options_of(const invocation& i,
   for (const auto& word : i.values("--replace")) {
     const auto names = expand_braces(word);
     if (!names || out.replace.size() > stack_objects_max)
-      return build::refuse("--replace: " + build::quoted(word) + " is not the name of a VM");
+      return build::refuse_value("--replace", build::quoted(word) + " is not the name of a VM");
     for (const auto& name : *names) {
       const std::string own{tenant_in(name)};
       out.replace.insert({pb::ObjectRef::VM, own.empty() ? stack.tenant : own,
@@ -397,8 +397,7 @@ class stack_procedure final : public procedure {
       if (pb::Answer shown; shown.ParseFromString(result.answer())) {
         for (const auto& text : shown.warnings())
           add_plan_warning(plan_->summary, step.about, text);
-        for (const auto& text : object_warnings(shown))
-          add_plan_warning(plan_->summary, step.about, text);
+        for (const auto& text : object_warnings(shown)) add_plan_warning(plan_->summary, text);
       }
       change.set_deletes_data(change.deletes_data() || result.loses_data());
       if (step.about.kind != pb::ObjectRef::VM ||
@@ -560,8 +559,8 @@ tl::expected<std::optional<object_id>, error> object_selected_by(const invocatio
                        text->substr(prefix.size())};
     kinds.append(kinds.empty() ? "" : ", ").append(of.noun());
   }
-  return build::refuse("--object: " + build::quoted(*text) + " is not KIND/NAME",
-                       "KIND is one of " + kinds);
+  return build::refuse_value("--object", build::quoted(*text) + " is not KIND/NAME",
+                             "KIND is one of " + kinds);
 }
 
 class export_procedure final : public procedure {

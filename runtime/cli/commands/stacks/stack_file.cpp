@@ -483,7 +483,6 @@ bool has_bare_command(std::string_view text) {
 
 error declaration::locate(const object_id& id, error e) const {
   const auto& keys = section_of(id.kind).keys;
-  const std::string* at = nullptr;
   for (auto* text : {&e.message, &e.hint})
     for (auto dashes = text->find("--"); dashes != std::string::npos;
          dashes = text->find("--", dashes + 1)) {
@@ -496,10 +495,10 @@ error declaration::locate(const object_id& id, error e) const {
           std::ranges::count(before, '"') % 2 != 0 || (text == &e.hint && has_bare_command(before)))
         continue;
       text->replace(dashes, flag.size(), key->name);
-      if (at == nullptr && text == &e.message && places.contains(key->name))
-        at = &places.at(key->name);
     }
-  e.message = (at != nullptr ? *at : place) + ": " + printable(id.label()) + ": " + e.message;
+  const auto at = e.details.flag.empty() ? places.end() : places.find(key_of_flag(e.details.flag));
+  e.message =
+      (at != places.end() ? at->second : place) + ": " + printable(id.label()) + ": " + e.message;
   return e;
 }
 

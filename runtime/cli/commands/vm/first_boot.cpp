@@ -22,6 +22,7 @@ namespace {
 
 using build::checked;
 using build::refuse;
+using build::refuse_flag;
 
 // ---------------------------------------------------------------- line endings
 
@@ -165,8 +166,9 @@ checked put_user_data(const invocation& i, pb::FirstBoot& to) {
   const auto name = i.value("--user-data");
   const auto sets = [&](const char* flag) { return !i.value(flag).value_or("").empty(); };
   if (sets("--user") || sets("--password-hash") || i.has("--ssh-password"))
-    return refuse("--user-data cannot be combined with --user, --password-hash or --ssh-password",
-                  "define the user under `users:` in the user data, or omit --user-data");
+    return refuse_flag("--user-data",
+                       "cannot be combined with --user, --password-hash or --ssh-password",
+                       "define the user under `users:` in the user data, or omit --user-data");
   return bytes_of_file(i, "--user-data", *name).map([&](const std::string& bytes) {
     to.set_user_data(stored_user_data(bytes));
   });

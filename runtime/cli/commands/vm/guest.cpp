@@ -115,8 +115,8 @@ request guest_query(const pb::Query& query, std::uint32_t timeout_ms) {
 tl::expected<pb::GuestExec, error> exec_request_of(const invocation& i) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
   if (i.has("--stdin"))  // `ctl` has already replaced it with --input
-    return refuse("--stdin does not work where standard input holds the commands",
-                  "use --input, or run this command by itself from a Unix shell");
+    return refuse_flag("--stdin", "does not work where standard input holds the commands",
+                       "use --input, or run this command by itself from a Unix shell");
   pb::GuestExec exec_request;
   exec_request.set_tenant(tenant_of(i));
   exec_request.set_name(i.args[0]);
@@ -133,7 +133,7 @@ tl::expected<pb::GuestExec, error> exec_request_of(const invocation& i) {
   const auto ms = parse_duration_ms(i.value("--timeout").value_or(""));
   if (!ms) return at_flag("--timeout", ms.error());
   if (*ms == 0 || *ms > guest_limits::command_ms)
-    return refuse("--timeout must be greater than 0 and at most 24h");
+    return refuse_flag("--timeout", "must be greater than 0 and at most 24h");
   exec_request.set_timeout_ms(static_cast<std::uint32_t>(*ms));
   return exec_request;
 }

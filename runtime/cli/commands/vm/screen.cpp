@@ -163,7 +163,7 @@ bool is_vm_screen(const command_spec& c) { return c.build == vm_screen; }
 tl::expected<pb::ScreenCall, error> screen_call_of(const invocation& i) {
   if (auto ok = build::check_vm(i); !ok) return tl::unexpected(ok.error());
   if (i.has("--open") && i.args.size() > 1)
-    return build::refuse("--open cannot be combined with FILE", "omit one of them");
+    return build::refuse_flag("--open", "cannot be combined with FILE", "omit one of them");
   pb::ScreenCall call;
   call.set_tenant(build::tenant_of(i));
   call.set_name(i.args[0]);

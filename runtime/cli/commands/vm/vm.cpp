@@ -154,9 +154,9 @@ result act(const invocation& i, const request_context& c) {
   action.set_now(i.has("--now"));
   action.set_trash_only(i.has("--trash-only"));
   if (action.trash_only() && (action.now() || action.keep_disks()))
-    return refuse("--trash-only cannot be combined with --now or --keep-disk");
+    return refuse_flag("--trash-only", "cannot be combined with --now or --keep-disk");
   if (i.has("--dry-run")) {
-    if (i.has("--wait")) return refuse("--dry-run starts nothing to wait for");
+    if (i.has("--wait")) return refuse_flag("--dry-run", "starts nothing to wait for");
     command.set_time_ms(c.now_ms);
     pb::Query query;
     query.set_trial(command.SerializeAsString());

@@ -59,9 +59,10 @@ tl::expected<pb::VmSpec, error> spec_from_flags(const invocation& i, pb::VmSpec 
 checked validate_batch(const invocation& i) {
   for (const auto& setting : model::vm_settings())
     if (setting.like == model::copying::unique && i.has(setting.flag))
-      return refuse(std::string{setting.flag} + " applies to a single VM, but " +
-                        std::to_string(i.args.size()) + " VMs are named",
-                    "omit the flag, or create each VM with a separate command");
+      return refuse_flag(
+          setting.flag,
+          "applies to a single VM, but " + std::to_string(i.args.size()) + " VMs are named",
+          "omit the flag, or create each VM with a separate command");
   invocation one = i;
   for (const auto& name : i.args) {
     one.args = {name};

@@ -39,9 +39,10 @@ build::checked build::fill_limits(const invocation& i, pb::IoLimits& io) {
   if (!bytes) return at_flag("--bandwidth", bytes.error());
   if (*bytes != 0 &&
       (*bytes < device_limits::bandwidth_min || *bytes > device_limits::bandwidth_max))
-    return refuse("--bandwidth must be from " + format_size(device_limits::bandwidth_min) + " to " +
-                      format_size(device_limits::bandwidth_max),
-                  "the unit is bytes per second, such as 100M; 0 removes the limit");
+    return refuse_flag("--bandwidth",
+                       "must be from " + format_size(device_limits::bandwidth_min) + " to " +
+                           format_size(device_limits::bandwidth_max),
+                       "the unit is bytes per second, such as 100M; 0 removes the limit");
   io.set_bandwidth(*bytes);
   return {};
 }

@@ -157,20 +157,21 @@ checked choose_backend(const invocation& i, pb::VmSpec& spec) {
                       : !qemu.empty()  ? pb::BACKEND_QEMU
                                        : spec.backend();
   if (spec.backend() != pb::BACKEND_AUTO && spec.backend() != wanted)
-    return refuse("--like: VM " + i.value("--like").value_or("") + " runs " +
-                      (wanted == pb::BACKEND_QEMU ? "as a process" : "in QEMU"),
-                  "omit either --like or the flags for the other backend");
+    return refuse_value("--like",
+                        "VM " + i.value("--like").value_or("") + " runs " +
+                            (wanted == pb::BACKEND_QEMU ? "as a process" : "in QEMU"),
+                        "omit either --like or the flags for the other backend");
   spec.set_backend(wanted);
   const auto needs_guest = given_flag_with(i, backend_rule::not_process);
   if (wanted != pb::BACKEND_PROCESS || needs_guest.empty()) return {};
-  return refuse(needs_guest + " requires the qemu backend",
-                "a process has no virtual hardware, and uses its host's network");
+  return refuse_flag(needs_guest, "requires the qemu backend",
+                     "a process has no virtual hardware, and uses its host's network");
 }
 
 checked check_flags_of(const invocation& i, const vm_setting& setting) {
   if (!i.has(setting.flag)) return {};
   if (!setting.requires_flag.empty() && !i.has(setting.requires_flag))
-    return refuse(std::string{setting.flag} + " needs " + std::string{setting.requires_flag});
+    return refuse_flag(setting.flag, "needs " + std::string{setting.requires_flag});
   const auto outer = setting.field.substr(0, setting.field.find('.'));
   for (const auto& other : model::vm_settings())
     for (const auto& undo : {other.clear, other.remove})
@@ -183,8 +184,9 @@ checked check_other_conflicts(const invocation& i) {
   if (i.has(ask_password.name))
     return i.has("--password-hash")
                ? flags_conflict("--password", "--password-hash")
-               : refuse("--password needs a terminal",
-                        "in a script, use --password-hash with a hash from `openssl passwd -6`");
+               : refuse_flag(
+                     "--password", "needs a terminal",
+                     "in a script, use --password-hash with a hash from `openssl passwd -6`");
   if (i.has("--image") && i.has("--disk-image")) return flags_conflict("--image", "--disk-image");
   if (i.has("--new-tpm") && i.has("--no-tpm")) return flags_conflict("--new-tpm", "--no-tpm");
   return {};
@@ -199,11 +201,11 @@ checked check_restart_policy(const invocation& i, const pb::VmSpec& spec) {
 
 checked check_new_placement(const invocation& i, const pb::Placement& placement) {
   if (placement.strategy() == pb::STRATEGY_MANUAL && placement.node() == 0)
-    return refuse("--strategy manual needs --node", "choose the node with --node NODE");
+    return refuse_flag("--strategy", "manual needs --node", "choose the node with --node NODE");
   for (const char* flag : {"--max-per-node", "--soft", "--spread"})
     if (i.has(flag) && placement.anti_affinity_group().empty())
-      return refuse(std::string{flag} + " needs --anti-affinity",
-                    "name the group of VMs, such as --anti-affinity web");
+      return refuse_flag(flag, "needs --anti-affinity",
+                         "name the group of VMs, such as --anti-affinity web");
   return {};
 }
 
@@ -244,7 +246,10 @@ checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_kind what) 
     if (i.has(setting.clear.flag)) model::clear_field(spec, setting.path());
     if (!i.has(setting.flag)) continue;
     for (const auto& field : setting.reset_fields()) model::clear_field(spec, field);
-    if (auto ok = parse_setting(i, setting, spec); !ok) return ok;
+    if (auto ok = parse_setting(i, setting, spec); !ok) {
+      ok.error().details.flag = setting.flag;
+      return ok;
+    }
   }
   if (auto ok = check_restart_policy(i, spec); !ok) return ok;
   return what == spec_kind::new_vm ? complete_new_vm(i, spec) : checked{};

@@ -38,7 +38,7 @@ build::checked build::fill_reach(const invocation& i, pb::VmReach& query) {
   if (const auto colon = text.rfind(':'); colon != std::string_view::npos && !has_no_port) {
     const auto port = parse_unsigned(text.substr(colon + 1), 65535);
     if (!port || *port == 0)
-      return refuse("--reach: " + build::quoted(text) + " has no valid port");
+      return refuse_value("--reach", build::quoted(text) + " has no valid port");
     query.set_port(static_cast<std::uint32_t>(*port));
     text = text.substr(0, colon);
   } else {
@@ -46,8 +46,8 @@ build::checked build::fill_reach(const invocation& i, pb::VmReach& query) {
   }
   if (i.has("--from-address")) {
     if (!parse_ip(query.from_address()))
-      return refuse("--from-address: " + build::quoted(query.from_address()) +
-                    " is not an address");
+      return refuse_value("--from-address",
+                          build::quoted(query.from_address()) + " is not an address");
     if (text.empty() || text == query.name()) return {};
     return refuse("with --from-address, the destination is the VM itself", "such as --reach :443");
   }
@@ -61,8 +61,8 @@ build::checked build::fill_reach(const invocation& i, pb::VmReach& query) {
     text.remove_prefix(slash + 1);
   }
   if (!is_dns_label(text))
-    return refuse("--reach: " + build::quoted(text) + " is not a valid VM name or address",
-                  "such as db:5432, 192.0.2.1:443 or [2001:db8::1]:443");
+    return refuse_value("--reach", build::quoted(text) + " is not a valid VM name or address",
+                        "such as db:5432, 192.0.2.1:443 or [2001:db8::1]:443");
   query.set_to(std::string{text});
   return {};
 }

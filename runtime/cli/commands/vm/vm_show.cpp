@@ -35,6 +35,7 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
+#include "runtime/describe/reasons.hpp"
 #include "runtime/model/setting_warnings.hpp"
 
 namespace blixard::cli {
@@ -47,15 +48,10 @@ std::string backend_text(const pb::Vm& vm) {
 
 /// Returns the text of the REASON column. If a node gave up on the VM, only the cause is shown, to
 /// save space.
-std::string_view reason_cell(const pb::Vm& vm) {
-  const std::string_view reason = vm.reason();
-  if (reason.empty()) return vm.health_reason();
-  // A reason that was stored before there were reason codes has only the text.
-  const bool was_given_up = vm.has_why() ? vm.why().code() == pb::Why::NODE_GAVE_UP
-                                         : reason.starts_with("node ") &&
-                                               reason.find(" gave it up: ") != std::string::npos;
-  const auto cause = was_given_up ? reason.find(": ") : std::string_view::npos;
-  return cause == std::string_view::npos ? reason : reason.substr(cause + 2);
+std::string reason_cell(const pb::Vm& vm) {
+  if (vm.why().code() == pb::Why::NODE_GAVE_UP && vm.why().has_because())
+    return describe::sentence_for(vm.why().because());
+  return vm.reason().empty() ? vm.health_reason() : vm.reason();
 }
 
 /// The table of `vm list`, with one line per VM. Empty columns are omitted. If the terminal is too

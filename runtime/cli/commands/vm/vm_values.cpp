@@ -30,8 +30,7 @@ using parsed_number = tl::expected<std::uint64_t, error>;
 
 tl::unexpected<error> invalid_value(std::string_view flag, std::string_view text,
                                     std::string_view expected, std::string_view hint) {
-  return refuse(std::string{flag} + ": " + build::quoted(text) + " is not " + std::string{expected},
-                hint);
+  return refuse_value(flag, build::quoted(text) + " is not " + std::string{expected}, hint);
 }
 
 // ---------------------------------------------------------------- numbers
@@ -102,7 +101,7 @@ tl::expected<std::string, error> text_of_value(const invocation& i, const vm_set
       return invalid("a valid machine UUID");
     case syntax::password_hash:  // the error must not repeat the text, which may be a password
       if (text.starts_with('$') && std::ranges::count(text, '$') >= 3) return text;
-      return refuse(std::string{setting.flag} + " is not a password hash", setting.hint);
+      return refuse_flag(setting.flag, "is not a password hash", setting.hint);
     default:
       return text;
   }
@@ -124,7 +123,7 @@ checked put_texts(const invocation& i, const vm_setting& setting, pb::VmSpec& sp
 checked put_command(const std::string& text, pb::ProcessImage& process) {
   const auto words = split_words(text);
   if (!words) return at_flag("--command", words.error());
-  if (words->empty()) return refuse("--command is empty", "such as --command \"sleep 60\"");
+  if (words->empty()) return refuse_flag("--command", "is empty", "such as --command \"sleep 60\"");
   *process.mutable_argv() = {words->begin(), words->end()};
   return {};
 }
@@ -174,8 +173,7 @@ checked put_pairs(const invocation& i, std::string_view flag, label_pairs& to) {
                            "such as tier=web");
     const auto key = std::string_view(text).substr(0, equals);
     if (!seen.insert(key).second)
-      return refuse(std::string(flag) + ": " + excerpt(key) + " is given twice",
-                    "a key can have only one value");
+      return refuse_value(flag, excerpt(key) + " is given twice", "a key can have only one value");
     const auto existing = inherited.find(std::string{key});
     auto& label = existing == inherited.end() ? *to.Add() : to[existing->second];
     label.set_key(std::string{key});
@@ -221,8 +219,8 @@ bool put_port_pair(std::string_view text, Port& port) {
 }
 
 tl::unexpected<error> too_many_nic_values(std::string_view flag) {
-  return refuse(std::string{flag} + " is given more often than --network",
-                "a VM has one NIC on each network");
+  return refuse_flag(flag, "is given more often than --network",
+                     "a VM has one NIC on each network");
 }
 
 /// Parses --ip. Its IPv4 values follow the order of the networks, and so do its IPv6 values. The
@@ -257,8 +255,8 @@ checked put_macs(const invocation& i, pb::VmSpec& spec) {
     auto& nic = *spec.mutable_nics(static_cast<int>(n));
     nic.set_mac(parse_mac_bytes(values[n]));
     if (const auto why = mac_problem(nic.mac()); !why.empty())
-      return refuse("--mac: " + build::quoted(values[n]) + " " + std::string{why},
-                    "such as 52:54:00:12:34:56");
+      return refuse_value("--mac", build::quoted(values[n]) + " " + std::string{why},
+                          "such as 52:54:00:12:34:56");
   }
   return {};
 }
@@ -294,7 +292,7 @@ checked build::add_ports(const invocation& i, pb::VmSpec& spec) {
     if (!put_port_pair(text, port))
       return invalid_value("--port", text, "HOST:GUEST", "such as 8080:80");
     if (!seen.insert(port.host()).second)
-      return refuse("--port: host port " + std::to_string(port.host()) + " is given twice");
+      return refuse_value("--port", "host port " + std::to_string(port.host()) + " is given twice");
   }
   return {};
 }

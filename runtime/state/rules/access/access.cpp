@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/identities.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/principal.hpp"
@@ -157,7 +158,7 @@ void offboard_user(const command_context& w, const pb::AccessSet& wanted, pb::An
     return refuse(answer, errc::invalid_argument, quote(name) + " is not the name of a user");
   auto& table = std::get<access_table>(w.tables.all);
   auto found = credentials_of(w, name, {wanted.keep().begin(), wanted.keep().end()});
-  if (!found) return refuse(answer, found.error().code, found.error().message, found.error().hint);
+  if (!found) return set_error(answer, found.error());
   const bool keeps_row = is_dns_label(name) && has_default_role(w.tables);
   const bool had_row = table.erase(name);
   if (!had_row && !keeps_row && found->revoked().empty() && found->for_others().empty())
@@ -217,10 +218,11 @@ void set_access(const command_context& w, const pb::AccessSet& wanted, pb::Answe
                   "the name " + quote(wanted.name()) + " is taken, and its user would get the role",
                   "for a new person, choose another name, such as " +
                       derived_name(wanted.name(), wanted.tenant()) +
-                      "; if you mean that user, add --existing-user");
+                      "; if you mean that user, add --existing-user",
+                  {.names = {wanted.name()}});
   const auto* old = table.find(wanted.name());
   if (auto why = validate_grant_against_tokens(w.tables, wanted, w.time_ms))
-    return refuse(answer, why->code, std::move(why->message), std::move(why->hint));
+    return set_error(answer, *why);
   auto row = row_after(w, wanted);
   const bool revokes_one = wanted.role() == pb::ROLE_NONE && !wanted.tenant().empty();
   if (revokes_one && (old == nullptr || old->grants_size() == row.grants_size()))

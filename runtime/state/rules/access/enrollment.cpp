@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/levels.hpp"
 #include "runtime/base/faults/injected_access_bugs.hpp"
 #include "runtime/base/text/sha256.hpp"
@@ -123,7 +124,7 @@ std::uint64_t unused_id(const command_context& w) {
 
 void claim_id(const command_context& w, const pb::HostClaim& claim, pb::Answer& answer) {
   if (auto why = check_claim(w.vms_and_nodes.inventory(), tokens_of(w).items(), claim, w.time_ms))
-    return refuse(answer, why->code, std::move(why->message), std::move(why->hint));
+    return set_error(answer, *why);
   pb::Token join_token = *tokens_of(w).find(claim.token());
   if (join_token.key().empty()) {
     const auto id = join_token.host() != 0 ? join_token.host() : unused_id(w);

@@ -114,12 +114,12 @@ bool fits_pool_limits(const command_context& w, const pb::Quota& quota, const de
     const auto has = known == nullptr ? 0 : known->takes.in_pool(limit.name());
     const auto needs = more.takes.in_pool(limit.name());
     if (needs == 0 || has + needs <= limit.bytes()) continue;
-    refuse(answer, errc::quota_exceeded,
-           "tenant " + quote(more.tenant) + " may have " + size_text(limit.bytes(), w.level()) +
-               " in pool " + quote(shown_pool(limit.name())) + ", has " +
-               size_text(has, w.level()) + ", and this " + subject + " needs " +
-               size_text(needs, w.level()),
-           "see `quota show " + std::string{more.tenant} + "`");
+    refuse(
+        answer, errc::quota_exceeded,
+        "tenant " + quote(more.tenant) + " may have " + size_text(limit.bytes(), w.level()) +
+            " in pool " + quote(shown_pool(limit.name())) + ", has " + size_text(has, w.level()) +
+            ", and this " + subject + " needs " + size_text(needs, w.level()),
+        "see `quota show " + std::string{more.tenant} + "`", {.names = {std::string{more.tenant}}});
     return false;
   }
   return true;
@@ -153,7 +153,7 @@ bool fits_quota(const command_context& w, const pb::Quota& quota, const other_st
          "tenant " + quote(more.tenant) + " may have " + quota_amount_text(w, *over, over->limit) +
              " " + over->what + ", has " + quota_amount_text(w, *over, over->used) + ", and this " +
              subject + " needs " + quota_amount_text(w, *over, over->more),
-         std::move(hint));
+         std::move(hint), {.names = {std::string{more.tenant}}});
   return false;
 }
 

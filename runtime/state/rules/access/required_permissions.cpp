@@ -7,6 +7,7 @@
 #include <string>
 
 #include "messages/domain/disk_description.hpp"
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/networks.hpp"
 #include "messages/domain/objects.hpp"
 #include "runtime/base/text/sha256.hpp"
@@ -172,11 +173,12 @@ void authorize_network(const tables& t, const std::string& name, std::string_vie
   if (is_open || j.has().in(everywhere) == pb::ROLE_ADMIN) return;
   if (parse_bridge_network(name))
     return j.require(pb::ROLE_ADMIN, everywhere, "--network bridge:...");
-  j.refuse(make_error(
-      errc::permission_denied,
-      "there is no network " + quote(shown) + " that is open to tenant " + quote(tenant) +
-          "; other networks require the admin role in all tenants",
-      "an admin of all tenants can open a network to the tenant: see `help network set`"));
+  j.refuse(
+      make_error(errc::permission_denied,
+                 "there is no network " + quote(shown) + " that is open to tenant " +
+                     quote(tenant) + "; other networks require the admin role in all tenants",
+                 "an admin of all tenants can open a network to the tenant: see `help network set`",
+                 {.names = {std::string{shown}}}));
 }
 
 /// The prefix of the MAC addresses that the cluster generates for VMs on a LAN.
@@ -217,7 +219,7 @@ void require_visible_vm(std::string_view tenant, const std::string& name, permis
   if (j.has().sees(tenant_or_default(tenant))) return;
   pb::Answer none;
   no_such_vm(none, tenant_or_default(tenant), name);
-  j.refuse(make_error(errc::not_found, none.message(), none.hint()));
+  j.refuse(error_in(none));
 }
 
 void authorize_image_add(std::string_view tenant, permission_check& j) {

@@ -83,7 +83,8 @@ void set_sso(const command_context& w, const pb::Sso& wanted, pb::Answer& answer
   if (now.issuer().empty() || now.client_id().empty())
     return refuse(answer, errc::invalid_argument, "a new provider needs --issuer and --client-id");
   if (now.session_seconds() > session_max_seconds)
-    return refuse(answer, errc::invalid_argument, "--session must be at most 7d");
+    return refuse(answer, errc::invalid_argument, "--session must be at most 7d", {},
+                  {.flag = "--session"});
   if (now.ByteSizeLong() > sso_max_bytes)
     return refuse(answer, errc::too_large, "the settings can have at most 64 KiB");
   end_tokens_if(w, [&](const pb::Token& t) {

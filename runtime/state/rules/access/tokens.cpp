@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/identities.hpp"
 #include "messages/domain/levels.hpp"
 #include "runtime/base/text/sha256.hpp"
@@ -220,7 +221,7 @@ void revoke_token_except(const command_context& w, const pb::TokenRevoke& wanted
                   "see `token list`");
   const auto plan =
       plan_revocation(w, {.named = named, .keep = {wanted.keep().begin(), wanted.keep().end()}});
-  if (!plan) return refuse(answer, plan.error().code, plan.error().message, plan.error().hint);
+  if (!plan) return set_error(answer, plan.error());
   revoke_tokens(w, *plan);
   if (w.level() < token_lineage_level) {
     answer.mutable_done();

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/names.hpp"
@@ -72,7 +73,7 @@ void drain_node_if_safe(const command_context& w, const pb::CheckedDrain& reques
   const auto node = w.vms_and_nodes.node(node_id{request.drain().node()});
   if (const auto why = describe::refusal_of_drain(request, forecast);
       why && node && node->state() != pb::NODE_LEFT)
-    return refuse(answer, why->code, why->message, why->hint);
+    return set_error(answer, *why);
   auto wanted = request.drain();
   wanted.set_drain(true);
   drain_node(w, wanted, answer);
@@ -122,7 +123,7 @@ pb::Answer losses_of_forced_removal(const machine::tables& t, const pb::Command&
   permission_check j{c.who(), t.permissions_of(c.who())};
   needs::admin_of_all(t, c, j);
   if (const auto& why = j.refusal()) {
-    refuse(out, why->code, why->message, why->hint);
+    set_error(out, *why);
     return out;
   }
   out.mutable_tasks();  // none would start
@@ -155,7 +156,7 @@ void retire_node(const command_context& w, const pb::Command& c, applied_result&
   cordon.set_cordon(true);
   const node_id id{cordon.node()};
   if (const auto why = w.vms_and_nodes.node(id) ? obstacle_to_removal(w.tables, id) : std::nullopt)
-    return refuse(*out.answer, why->code, why->message, why->hint);
+    return set_error(*out.answer, *why);
   cordon_node(w, cordon, *out.answer);
 }
 

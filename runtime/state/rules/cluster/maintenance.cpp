@@ -154,7 +154,8 @@ void start_maintenance(const command_context& w, const pb::MaintenanceStart& req
     return refuse(answer, errc::conflict, "a maintenance is already running",
                   "see `task show " + std::to_string(running->begun().index()) + "`");
   if (request.step_timeout_seconds() > step_timeout_max_seconds)
-    return refuse(answer, errc::invalid_argument, "--step-timeout must be at most 1d");
+    return refuse(answer, errc::invalid_argument, "--step-timeout must be at most 1d", {},
+                  {.flag = "--step-timeout"});
   if (request.resume() && (last == nullptr || last->status() == pb::Maintenance::DONE))
     return refuse(answer, errc::invalid_state, "there is no maintenance to resume",
                   "`cluster maintain` starts one");

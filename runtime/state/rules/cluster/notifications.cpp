@@ -124,6 +124,7 @@ pb::Notifier requested_notifier(pb::Notifier target) {
   target.clear_dropped();
   target.clear_tested_id();
   target.clear_test_failure();
+  target.clear_test_fault();
   target.clear_backlog();
   target.clear_has_secret();
   target.clear_owed_from();
@@ -149,7 +150,7 @@ void create_notifier(const command_context& w, const pb::Notifier& wanted, pb::A
   if (all.find(wanted.name()) != nullptr)
     return refuse(answer, errc::already_exists,
                   "notification target " + quote(wanted.name()) + " already exists",
-                  "see `help notify set`");
+                  "see `help notify set`", {.names = {wanted.name()}});
   if (all.items().size() >= notifiers_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(notifiers_max) +
@@ -279,6 +280,7 @@ void record_delivery(const command_context& w, const pb::NotifyResult& result, p
     if (message.is_test()) {
       target.set_tested_id(message.id());
       target.set_test_failure(target.failure());
+      if (w.level() >= edited_settings_level) target.set_test_fault(result.fault());
     }
     const bool is_in_the_way = knows_refusals && result.is_refused() && !message.is_test() &&
                                queued_keys(w.tables, target.name()).back() != message.key();

@@ -89,7 +89,8 @@ void set_settings(const command_context& w, const pb::ClusterSettings& wanted, p
   if (w.level() >= notifications_level && wanted.has_notify_after_seconds() &&
       (wanted.notify_after_seconds() == 0 ||
        wanted.notify_after_seconds() > notify_after_max_seconds))
-    return refuse(answer, errc::invalid_argument, "--notify-after must be from 1s to 1h");
+    return refuse(answer, errc::invalid_argument, "--notify-after must be from 1s to 1h", {},
+                  {.flag = "--notify-after"});
   auto& table = std::get<settings_table>(w.tables.all);
   const auto* old = table.find(the_cluster);
   pb::ClusterSettings now = old == nullptr ? pb::ClusterSettings{} : *old;

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/restores.hpp"
 #include "runtime/describe/tasks.hpp"
@@ -218,7 +219,7 @@ void cancel_task(const command_context& w, const pb::Command& command, applied_r
   if (!task && withdraw_runs(w, id)) return (void)answer.mutable_done();
   if (!task || !sees(w.tables.caller_permissions, *task)) {
     const auto why = no_such_task(id);
-    return refuse(answer, why.code, why.message, why.hint);
+    return set_error(answer, why);
   }
   const std::string whole = find_workflow(w.tables, task->part_of()) != nullptr ? "larger task"
                             : task->kind() == pb::Task::DRAIN                   ? "maintenance"

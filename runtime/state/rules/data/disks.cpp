@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "messages/disk_serial.hpp"
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pools.hpp"
@@ -191,7 +192,7 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
                       worded(" disks, the maximum", " disks, the most"));
   if (!check_serial_is_free(*found, *vm, answer)) return;
   if (const auto ok = check_gate_for_attachment(vms_and_nodes.inventory(), *vm, *found); !ok)
-    return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
+    return set_error(answer, ok.error());
   auto disk = *found;  // copied, because the table entry is about to change
   record_change(*this, *disk.mutable_disk());
   is_fully_stopped(*vm) ? attach_to_stopped_vm(disk, *vm, answer)
@@ -357,8 +358,7 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
 /// Sets the disk's I/O limits. `vm` is the VM that the disk is attached to, or null.
 void disk_commands::set_limits(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm,
                                pb::Answer& answer) {
-  if (const auto ok = check_limits(request.io()); !ok)
-    return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
+  if (const auto ok = check_limits(request.io()); !ok) return set_error(answer, ok.error());
   auto& io = *disk.mutable_disk()->mutable_io();
   change_limits(io, request.io());
   record_change(*this, *disk.mutable_disk());
@@ -430,7 +430,7 @@ void disk_commands::set_size_and_limits(const pb::DiskSet& request, pb::Answer& 
   if (vm && !check_allowed(operation::grow_disk, *vm, level(), answer)) return;
   const bool has_limits = level() >= stacks_level && request.has_io();
   if (const auto ok = check_limits(request.io()); has_limits && !ok)
-    return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
+    return set_error(answer, ok.error());
   if (bytes < old.bytes() || bytes > spec_limits::disk_max)
     return refuse(answer, errc::invalid_argument,
                   disk_label(request.name()) + " has " + size_text(old.bytes(), level()) +
@@ -559,7 +559,8 @@ std::unique_ptr<listing> list_disks(const machine::tables& t, const pb::Query& q
 void refuse_unknown_disk(std::string_view tenant, std::string_view name, pb::Answer& answer) {
   std::string what = "there is no " + disk_label(name);
   if (tenant != tenant_or_default({})) what += " of tenant " + quote(tenant);
-  refuse(answer, errc::not_found, std::move(what), "see `disk list`");
+  refuse(answer, errc::not_found, std::move(what), "see `disk list`",
+         {.names = {std::string{name}}});
 }
 
 std::string disk_key(std::string_view tenant, std::string_view name) {
@@ -596,7 +597,8 @@ bool is_disk_name_free(const fleet& all, std::string_view tenant, std::string_vi
   if (!user && all.detached_disks().find(disk_key(tenant, name)) == nullptr) return true;
   refuse(answer, errc::already_exists, "there is a " + disk_label(name),
          user ? vm_label(*user) + " has it; choose another name"
-              : "choose another name, or `disk delete " + std::string{name} + "`");
+              : "choose another name, or `disk delete " + std::string{name} + "`",
+         {.names = {std::string{name}}});
   return false;
 }
 

@@ -1,6 +1,7 @@
 // See image_names.hpp.
 #include "runtime/state/rules/data/image_names.hpp"
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/object_keys.hpp"
 #include "runtime/state/core/text.hpp"
@@ -13,8 +14,9 @@ namespace {
 error unknown_image(std::uint32_t level, std::string_view name) {
   return level >= codes_level && name.find('@') != std::string_view::npos
              ? make_error(errc::not_found, "there is no snapshot " + quote(name),
-                          "see `snapshot list`")
-             : make_error(errc::not_found, "there is no image " + quote(name), "see `image list`");
+                          "see `snapshot list`", {.names = {std::string{name}}})
+             : make_error(errc::not_found, "there is no image " + quote(name), "see `image list`",
+                          {.names = {std::string{name}}});
 }
 
 }  // namespace
@@ -66,8 +68,9 @@ void refuse_image_for_vm(const command_context& w, std::string_view name, pb::An
           ? unknown_image(w.level(), name)
           : make_error(errc::invalid_argument,
                        "image " + quote(name) + " exists in several tenants, but not in the VM's",
-                       "add the one that you mean to the VM's tenant, or under another name");
-  refuse(answer, why.code, why.message, why.hint);
+                       "add the one that you mean to the VM's tenant, or under another name",
+                       {.names = {std::string{name}}});
+  set_error(answer, why);
 }
 
 }  // namespace blixard::state

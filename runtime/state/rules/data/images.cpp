@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/file_ids.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/image_holders.hpp"
@@ -198,7 +199,8 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
       (old != nullptr && !std::ranges::equal(old->files(), image.files(), same)))
     return refuse(answer, errc::already_exists,
                   worded(image_label(*old) + " already exists", "there is an " + image_label(*old)),
-                  "choose another name, or `image delete " + image.name() + "` first");
+                  "choose another name, or `image delete " + image.name() + "` first",
+                  {.names = {image.name()}});
   if (old != nullptr) {  // a repeated command, or another one for the same files
     auto& now = *answer.mutable_images()->add_items() = *old;
     for (auto& file : *now.mutable_files())
@@ -298,7 +300,7 @@ bool image_commands::is_obsolete_temporary(const pb::Image& image) const {
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
   const auto& owner = tables.scratch.tenant();
   const auto found = find_image(tables, name, owner, tables.caller_permissions);
-  if (!found) return refuse(answer, found.error().code, found.error().message, found.error().hint);
+  if (!found) return set_error(answer, found.error());
   const auto* old = *found;
   if (level() >= tenant_names_level && !owner.empty() && tenant_of(*old) != owner)
     return refuse(answer, errc::not_found,
@@ -351,7 +353,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
 void show_image(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
   const auto caller = t.permissions_of(query.who());
   const auto image = find_image(t, query.image_show(), query.tenant(), caller);
-  if (!image) return refuse(out, image.error().code, image.error().message, image.error().hint);
+  if (!image) return set_error(out, image.error());
   *out.mutable_images()->add_items() = shown(t, **image, caller);
 }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "messages/domain/check_share.hpp"
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/freeze_limit.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/retention.hpp"
@@ -60,7 +61,7 @@ target_table& target_rows(const command_context& w) { return std::get<target_tab
 const P* policy_of_command(const command_context& w, std::string_view name, pb::Answer& answer) {
   const auto found =
       find_policy(w.tables, name, w.tables.scratch.tenant(), w.tables.caller_permissions);
-  if (!found) refuse(answer, found.error().code, found.error().message, found.error().hint);
+  if (!found) set_error(answer, found.error());
   return found.value_or(nullptr);
 }
 
@@ -221,8 +222,7 @@ void store_policy(const command_context& w, P policy, const pb::PolicySet& reque
     given.set_url(policy.url());
     given.set_secrets(secrets);
     auto merged = merge_with_stored_secrets(w.tables, policy.name(), given);
-    if (!merged)
-      return refuse(answer, merged.error().code, merged.error().message, merged.error().hint);
+    if (!merged) return set_error(answer, merged.error());
     secrets = std::move(*merged);
   }
   if (secrets.size() > secrets_max_bytes || (!secrets.empty() && policy.url().empty()))
@@ -350,7 +350,7 @@ void create_policy(const command_context& w, const pb::PolicySet& request, pb::A
   if (is_policy_name_taken(w, wanted, key))
     return refuse(answer, errc::already_exists,
                   "policy " + quote(wanted.name()) + " already exists",
-                  "choose another name, or see `help policy set`");
+                  "choose another name, or see `help policy set`", {.names = {wanted.name()}});
   if (!check_policy_limits(w, tenant_or_default(wanted.tenant()), answer)) return;
   P policy;
   copy_policy_fields(w, policy, wanted, settable);
@@ -557,8 +557,8 @@ tl::expected<const pb::Policy*, error> find_policy(const machine::tables& t, std
     return caller.sees(policy.tenant()) && (!has_tenant || policy.tenant() == tenant);
   });
   if (found.empty())
-    return tl::unexpected(
-        make_error(errc::not_found, "there is no policy " + quote(name), "see `policy list`"));
+    return tl::unexpected(make_error(errc::not_found, "there is no policy " + quote(name),
+                                     "see `policy list`", {.names = {std::string{name}}}));
   return one_of_namesakes(found, "policy " + quote(name),
                           [](const P& policy) { return std::string_view{policy.tenant()}; });
 }

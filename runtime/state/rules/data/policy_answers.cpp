@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/retention.hpp"
@@ -184,7 +185,7 @@ void list_policies(const machine::tables& t, const pb::PolicyList& query, const 
 void show_policy(const machine::tables& t, const pb::PolicyList& query, const permissions& caller,
                  pb::Answer& out) {
   const auto found = find_policy(t, query.name(), query.tenant(), caller);
-  if (!found) return refuse(out, found.error().code, found.error().message, found.error().hint);
+  if (!found) return set_error(out, found.error());
   const auto* policy = *found;
   const policy_presenter presenter{t, caller};
   auto& list = *out.mutable_policies();

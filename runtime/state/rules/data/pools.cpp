@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
@@ -150,7 +151,7 @@ void pool_commands::add(const pb::PoolAdd& request, pb::Answer& answer) {
                       std::to_string(pool_text_max_bytes) + " bytes, without control characters");
   if (request.replace() && request.nodes_size() != 1)
     return refuse(answer, errc::invalid_argument, "--replace applies to one node at a time",
-                  "name it with --node");
+                  "name it with --node", {.flag = "--replace"});
   for (const auto& node : nodes) {
     const auto* old = pool_on(*node, name);
     const auto label = "node " + std::to_string(node->id());
@@ -476,8 +477,10 @@ void list_pools(const machine::tables& t, const pb::PoolList& q, const permissio
 }  // namespace
 
 bool check_pool_exists(const command_context& w, const std::string& pool, pb::Answer& answer) {
-  return is_pool_known(w.vms_and_nodes.inventory(), pool) ||
-         refuse_pool(answer, errc::not_found, "there is no " + pool_label(pool), "see `pool list`");
+  if (is_pool_known(w.vms_and_nodes.inventory(), pool)) return true;
+  refuse(answer, errc::not_found, "there is no " + pool_label(pool), "see `pool list`",
+         {.cause = error_cause::no_such_pool, .names = {pool}});
+  return false;
 }
 
 bool check_disk_space(const command_context& w, const disk_replicas& replicas,

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
 #include "messages/domain/pci_layout.hpp"
@@ -346,7 +347,7 @@ bool check_replacement(const command_context& w, const pb::BackupReturn::Replace
 
 bool nested_succeeded(const pb::Answer& nested, pb::Answer& outer) {
   if (nested.error() == 0) return true;
-  refuse(outer, static_cast<errc>(nested.error()), nested.message(), nested.hint());
+  set_error(outer, error_in(nested));
   if (nested.has_decision()) *outer.mutable_decision() = nested.decision();
   return false;
 }

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/pools.hpp"
@@ -109,7 +110,7 @@ void undo_disk(const command_context& w, const pb::DiskUndo& request, pb::Answer
   create.set_copies(vm ? vm->spec().copies() : detached->copies());
   create.set_pool(shown_pool(from.pool()));
   if (const auto made = apply_nested_command(w, c); made.error() != 0)
-    return refuse(answer, static_cast<errc>(made.error()), made.message(), made.hint());
+    return set_error(answer, error_in(made));
   auto out = *all.detached_disks().find(disk_key(tenant, request.new_name()));
   auto& disk = *out.mutable_disk();
   add_replica(disk, set->node(), pb::Disk::COPY_IN_SYNC);

@@ -89,8 +89,8 @@ class undeletion : command_context {
     return ready_nodes_.empty() ? std::ranges::all_of(locations_of(vm_, level()), stays_in_sync)
                                 : std::ranges::any_of(ready_nodes_, stays_in_sync);
   }
-  bool reject(errc code, std::string why, std::string hint) {
-    refuse(answer_, code, std::move(why), std::move(hint));
+  bool reject(errc code, std::string why, std::string hint, const error_details& details = {}) {
+    refuse(answer_, code, std::move(why), std::move(hint), details);
     return false;
   }
 
@@ -155,11 +155,13 @@ bool undeletion::claim_name() {
   const auto hint =
       command_hint(derived_name(name, "old"), request_.force()) + " restores it under another name";
   if (vms_and_nodes.vm(spec().tenant(), name))
-    return reject(errc::already_exists, "another VM is called " + quote(name), hint);
+    return reject(errc::already_exists, "another VM is called " + quote(name), hint,
+                  {.names = {std::string{name}}});
   if (vms_and_nodes.vms().size() >= limits::vms_max)
     return reject(errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit", {});
   if (has_own_disk(vm_) && !is_disk_name_free(vms_and_nodes, spec().tenant(), name, answer_))
-    return reject(errc::already_exists, "another disk is called " + quote(name), hint);
+    return reject(errc::already_exists, "another disk is called " + quote(name), hint,
+                  {.names = {std::string{name}}});
   return std::ranges::all_of(vm_.disks(), [&](const pb::Disk& disk) {
     if (disk.name() == name && has_own_disk(vm_))
       return reject(errc::already_exists, "one of its disks is called " + quote(name), hint);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
@@ -187,7 +188,7 @@ void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& a
                         w.tables.caller_permissions.changes(old->to_tenant());
   if (old != nullptr && !replaces)
     return refuse(answer, errc::already_exists, rule_label(rule.name()) + " exists",
-                  "delete it first, or choose another name");
+                  "delete it first, or choose another name", {.names = {rule.name()}});
   if (!replaces && table.items().size() >= rules_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(rules_max) + " rules, its limit");
@@ -204,7 +205,7 @@ void create_rule(const command_context& w, const pb::Rule& wanted, pb::Answer& a
 
 void remove_rule(const command_context& w, const std::string& /*name*/, pb::Answer& answer) {
   const auto rule = rule_to_delete(w.tables, w.tables.scratch, w.tables.caller_permissions);
-  if (!rule) return refuse(answer, rule.error().code, rule.error().message, rule.error().hint);
+  if (!rule) return set_error(answer, rule.error());
   emit_deletion_event(w);
   std::get<rule_table>(w.tables.all).erase(key_of_rule(**rule));
   answer.mutable_done();
@@ -217,7 +218,7 @@ std::string warning_about_published_ports(const machine::tables& t, const pb::Ru
   const auto check = [&](std::uint32_t host, std::uint32_t guest, bool is_udp) {
     const auto protocol = is_udp ? udp : tcp;
     if (matches_port(rule, protocol, host) && !matches_port(rule, protocol, guest))
-      out = "on the published port " + std::to_string(host) +
+      out = "it has no effect on the published port " + std::to_string(host) +
             ": rules match the guest's own port, which is " + std::to_string(guest);
   };
   const auto& services = std::get<service_table>(t.all).items();
@@ -251,7 +252,8 @@ std::string warning_about_lans(const machine::tables& t, const permissions& call
     protects_lan_vms = true;
     return !unfiltered.empty();
   });
-  if (!unfiltered.empty()) return "on " + network_label(unfiltered) + ", whose firewall is off";
+  if (!unfiltered.empty())
+    return "it has no effect on " + network_label(unfiltered) + ", whose firewall is off";
   std::string translated;
   if (protects_lan_vms && !rule.deny() && !rule.outbound() && caller.sees(rule.from_tenant()))
     (void)has_matching_vm(all, rule.from_tenant(), [&](const pb::Vm& vm, const pb::Nic& nic) {
@@ -260,7 +262,7 @@ std::string warning_about_lans(const machine::tables& t, const permissions& call
       return !translated.empty();
     });
   if (translated.empty()) return {};
-  return "on traffic from " + network_label(translated) +
+  return "it has no effect on traffic from " + network_label(translated) +
          " to a LAN, where it has a host's address: allow the hosts with --from-address";
 }
 

@@ -298,7 +298,7 @@ bool check_lan_settings(const command_context& w, pb::Network& network, const pb
                                                          : "";
   if (flag.empty()) return true;
   refuse(answer, errc::invalid_argument, flag + " applies only to a network on a bridge",
-         "omit " + flag);
+         "omit " + flag, {.flag = flag});
   return false;
 }
 

@@ -257,7 +257,7 @@ void create_network(const command_context& w, const pb::Network& asked, pb::Answ
   if (!is_valid_network(w, wanted, answer) || !check_new_settings(w, wanted, asked, answer)) return;
   if (network_of(w.tables, wanted.name()))
     return refuse(answer, errc::already_exists, network_label(wanted.name()) + " exists",
-                  "`network set " + wanted.name() + "` changes it");
+                  "`network set " + wanted.name() + "` changes it", {.names = {wanted.name()}});
   if (networks(w.tables).items().size() >= networks_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(networks_max) + " networks, its limit");
@@ -433,7 +433,8 @@ std::optional<pb::Network> network_with(const machine::tables& t, const ip_addre
 std::string network_label(std::string_view name) { return "network " + quote(name); }
 
 void refuse_unknown_network(std::string_view name, pb::Answer& answer) {
-  refuse(answer, errc::not_found, "there is no " + network_label(name), "see `network list`");
+  refuse(answer, errc::not_found, "there is no " + network_label(name), "see `network list`",
+         {.names = {std::string{name}}});
 }
 
 std::optional<address_plan> address_plan::of(const pb::Network& network) {

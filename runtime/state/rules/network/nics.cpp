@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/identity.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
@@ -65,10 +66,21 @@ class nic_builder : command_context {
     previous_.Swap(vm.mutable_nics());
   }
 
-  bool add(const pb::NicSpec& wanted);
+  /// The details of a refusal name the network.
+  bool add(const pb::NicSpec& wanted) {
+    if (try_to_add(wanted)) return true;
+    auto why = error_in(answer_);
+    why.details.names = {wanted.network().empty() ? std::string{default_network}
+                                                  : wanted.network()};
+    const bool has_address = !wanted.address().empty() || !wanted.address6().empty();
+    if (has_address && why.code != errc::not_found) why.details.flag = "--ip";
+    set_error(answer_, why);
+    return false;
+  }
   bool validate_published_ports();
 
  private:
+  bool try_to_add(const pb::NicSpec& wanted);
   bool reject(errc code, std::string message, std::string hint = {}) {
     refuse(answer_, code, std::move(message), std::move(hint));
     return false;
@@ -169,7 +181,7 @@ bool nic_builder::add_on_lan(const pb::Network& lan, const pb::NicSpec& wanted) 
   return true;
 }
 
-bool nic_builder::add(const pb::NicSpec& wanted) {
+bool nic_builder::try_to_add(const pb::NicSpec& wanted) {
   const auto network = network_or_bridge(tables, wanted.network());
   if (!network) {
     refuse_unknown_network(wanted.network(), answer_);

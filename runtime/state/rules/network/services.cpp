@@ -305,7 +305,7 @@ void create_service(const command_context& w, const pb::Service& wanted, pb::Ans
   auto& table = services_in(w);
   if (table.find(service.key()) != nullptr)
     return refuse(answer, errc::already_exists, service_label(service.name()) + " exists",
-                  "`service set " + service.name() + "` changes it");
+                  "`service set " + service.name() + "` changes it", {.names = {service.name()}});
   if (table.items().size() >= services_max)
     return refuse(answer, errc::quota_exceeded,
                   "the cluster has " + std::to_string(services_max) + " services, its limit");

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/verification.hpp"
 #include "runtime/describe/reasons.hpp"
@@ -79,7 +80,7 @@ bool check_allowed(operation what, const pb::Vm& vm, std::uint32_t level, pb::An
     auto why = model::refusal_of(what, *obstacle, vm.spec());
     if (const auto id = std::to_string(vm.workflow()); obstacle == vm_state::locked)
       why.hint = "`task show " + id + "` shows its steps, and `task cancel " + id + "` cancels it";
-    refuse(answer, why.code, std::move(why.message), std::move(why.hint));
+    set_error(answer, why);
   }
   return false;
 }

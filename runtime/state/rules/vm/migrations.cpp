@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "messages/domain/drains.hpp"
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/newest_replica.hpp"
@@ -162,7 +163,8 @@ class migration_planner {
                                       : "is emulated, so it is paused for the whole transfer",
                     "migrate it without --max-downtime");
     if (limit_ms >= downtime_limit_min_ms && limit_ms <= downtime_limit_max_ms) return true;
-    refuse(answer_, errc::invalid_argument, "--max-downtime must be between 100ms and 30m");
+    refuse(answer_, errc::invalid_argument, "--max-downtime must be between 100ms and 30m", {},
+           {.flag = "--max-downtime"});
     return false;
   }
 
@@ -353,7 +355,7 @@ bool start_vm_migration(const command_context& w, const pb::VmMove& request, pb:
     place.set_generation(vm.copies_generation());
     place.set_add(to.value());
     if (const auto done = place_replica(vm, place, w.time_ms, w.vms_and_nodes.inventory()); !done) {
-      refuse(answer, done.error().code, done.error().message, done.error().hint);
+      set_error(answer, done.error());
       return false;
     }
     withdraw_removals(w.vms_and_nodes, vm, to);

@@ -55,7 +55,8 @@ bool check_new_vm_name(const command_context& w, const pb::Vm& vm, const pb::VmS
     return false;
   }
   if (w.vms_and_nodes.vm(renamed.tenant(), name)) {
-    refuse(answer, errc::already_exists, "VM " + quote(name) + " exists", "choose another name");
+    refuse(answer, errc::already_exists, "VM " + quote(name) + " exists", "choose another name",
+           {.names = {std::string{name}}});
     return false;
   }
   // Other VMs may still wait for a deleted VM that had this name.

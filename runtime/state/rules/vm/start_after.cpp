@@ -47,7 +47,7 @@ bool check_start_order(const fleet& all, const pb::VmSpec& before, const pb::VmS
     if (is_new && !all.vm(next.tenant(), name)) {
       refuse(answer, errc::not_found,
              "there is no VM " + quote(name) + " that " + quote(next.name()) + " could start after",
-             "create that VM first; see `vm list`");
+             "create that VM first; see `vm list`", {.flag = "--after", .names = {name}});
       return false;
     }
   }

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/firewall_rules.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/networks.hpp"
@@ -248,7 +249,8 @@ bool is_vm_name_free(const command_context& w, const pb::VmSpec& spec, pb::Answe
                         "wait until it is gone")
              : advise(w, spec,
                       {"show", " shows the existing VM; choose another name, or delete that VM",
-                       "choose another name, or see `vm show`"}));
+                       "choose another name, or see `vm show`"}),
+         {.names = {spec.name()}});
   return false;
 }
 
@@ -392,7 +394,7 @@ bool make_vm(const command_context& w, const pb::VmCreate& create, const pb::Ima
   if (is_copy) spec.set_out_of_services(true);
   if (is_copy || is_test) spec.clear_is_protected();
   if (const auto ok = validate(spec, w.level()); !ok) {
-    refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
+    set_error(answer, ok.error());
     return false;
   }
   auto disks = w.level() >= adoption_level ? create.restored().disks() : restored_disks{};

@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/pci_layout.hpp"
@@ -424,7 +425,7 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   }
   // A VM from the first release may violate newer rules, so only a valid spec must stay valid.
   if (const auto ok = validate(to, level()); !ok && validate(old.spec(), level())) {
-    refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
+    set_error(answer, ok.error());
     return false;
   }
   if (!sets_all) return true;
@@ -554,7 +555,7 @@ void set_and_enlarge(const command_context& w, const pb::VmSet& request, pb::Ans
   growing.mutable_disk_set()->set_name(request.name());  // a system disk has its VM's name
   growing.mutable_disk_set()->set_bytes(request.disk_bytes());
   if (const auto grown = apply_nested_command(w, growing); grown.error() != 0)
-    return refuse(answer, static_cast<errc>(grown.error()), grown.message(), grown.hint());
+    return set_error(answer, error_in(grown));
   *answer.mutable_vm() = *w.vms_and_nodes.vm(vm_id{vm->id()});
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/firmware.hpp"
 #include "messages/domain/idle_disks.hpp"
 #include "messages/domain/labels.hpp"
@@ -625,7 +626,7 @@ std::string advise(const command_context& w, const pb::VmSpec& vm, const advice&
 void no_such_vm(pb::Answer& answer, std::string_view tenant, std::string_view name) {
   std::string what = "there is no VM " + quote(name);
   if (tenant != tenant_or_default({})) what += " of tenant " + quote(tenant);
-  refuse(answer, errc::not_found, std::move(what), "see `vm list`");
+  refuse(answer, errc::not_found, std::move(what), "see `vm list`", {.names = {std::string{name}}});
 }
 
 void no_such_vm(const machine::tables& t, pb::Answer& answer, std::string_view tenant,
@@ -637,7 +638,7 @@ void no_such_vm(const machine::tables& t, pb::Answer& answer, std::string_view t
   const auto* deleted = find_deleted(t, which, not_in_trash);
   if (deleted == nullptr) return no_such_vm(answer, tenant, name);
   auto why = model::in_trash_error(deleted->vm().spec());
-  refuse(answer, why.code, std::move(why.message), std::move(why.hint));
+  set_error(answer, why);
 }
 
 const rule_set& vm_rules() {

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/principal.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/describe/reasons.hpp"
@@ -95,7 +96,7 @@ class workflow_step_check {
   }
   [[nodiscard]] pb::WorkflowAdvance begin_unless_refused(const pb::Answer& tried) const {
     if (tried.error() == 0) return entry(pb::WorkflowAdvance::BEGIN);
-    return failed(make_error(static_cast<errc>(tried.error()), tried.message(), tried.hint()));
+    return failed(error_in(tried));
   }
   [[nodiscard]] pb::WorkflowAdvance begin() const {
     return begin_unless_refused(try_to_begin(*scratch_tables(t_)));

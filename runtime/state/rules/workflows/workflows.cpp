@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "messages/domain/error_details.hpp"
 #include "messages/domain/levels.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
@@ -192,7 +193,7 @@ void begin_request(const command_context& w, const pb::Workflow& workflow, pb::T
   } else {
     permission_check j{workflow.who(), w.tables.permissions_of(workflow.who())};
     j.require(pb::ROLE_ADMIN, everywhere, "removing a node");
-    if (const auto& why = j.refusal()) return refuse(answer, why->code, why->message, why->hint);
+    if (const auto& why = j.refusal()) return set_error(answer, *why);
   }
   workflow_change{w, workflow}.begin(std::move(step));
 }

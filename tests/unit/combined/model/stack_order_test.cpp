@@ -368,7 +368,7 @@ TEST_F(stack_order, the_plan_shows_changed_lines_warnings_and_the_harmless_fix) 
       "{vms: {web: {publish: ['8080:80'], boot: cdrom}}, rules: {out: {deny: true, port: 8080}}}");
   EXPECT_THAT(shown,
               AllOf(HasSubstr("warning: vm web: --boot cdrom has no effect"),
-                    HasSubstr("warning: rule out has no effect on the published port 8080")));
+                    HasSubstr("warning: rule out: it has no effect on the published port 8080")));
 }
 
 TEST_F(stack_order, flags_are_neither_widened_nor_repaired_and_the_nodes_keep_their_ports) {

@@ -26,7 +26,7 @@ class firewall : public ::testing::Test, protected typed_cluster {
 
 TEST_F(firewall, applies_on_a_lan_only_once_it_is_turned_on) {
   EXPECT_EQ(warning_of("--deny --to role=nas --from-address any --port 22"),
-            "on network 'lan', whose firewall is off");
+            "it has no effect on network 'lan', whose firewall is off");
   EXPECT_THAT(explain("nas --from-address 10.99.0.9 --reach :22"),
               StartsWith("yes | the firewall of network 'lan' is off"));
   EXPECT_THAT(refusal("rule create a --network lan"), HasSubstr("whose firewall is off"));
