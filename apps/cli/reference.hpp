@@ -11,5 +11,6 @@ namespace blixard::apps {
 [[nodiscard]] std::string metrics_reference();
 [[nodiscard]] std::string vm_settings_reference();
 [[nodiscard]] std::string vm_states_reference();
+[[nodiscard]] std::string problem_kinds_reference();
 
 }  // namespace blixard::apps

@@ -137,13 +137,14 @@ int run_texts(const strings& args) {
   if (name == "metrics") text = metrics_reference();
   if (name == "vm-settings") text = vm_settings_reference();
   if (name == "vm-states") text = vm_states_reference();
+  if (name == "problem-kinds") text = problem_kinds_reference();
   if (name == "schema") text = cli::stack_schema().dump(1) + "\n";
   if (name == "openapi") text = api::openapi_text(version) + "\n";
   if (text.empty())
     return report_error(ctl_exit::usage,
                         "usage: blixard texts "
                         "blixard.1|blixard-node.8|node.toml|commands|settings|metrics|vm-settings|"
-                        "vm-states|schema|openapi");
+                        "vm-states|problem-kinds|schema|openapi");
   std::fputs(text.c_str(), stdout);
   return 0;
 }

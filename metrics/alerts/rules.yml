@@ -394,12 +394,24 @@ groups:
           (blixard:specific_alerts unless on (cluster, kind) ALERTS{alertname="BlixardProblem", alertstate="firing"})
         for: 5m
         labels:
+          # Generated from messages/problem_kinds.hpp by tests/integration/readme/reference_test.py.
           severity: >-
-            {{ if match "cluster.no_majority|node.(down|disk_full|network_conflict)" $labels.kind }}critical
-            {{- else if match "pool.unavailable|vm.(failed|pending)|disk.lost" $labels.kind }}critical
-            {{- else if match "standby.split_brain" $labels.kind }}critical
-            {{- else if match "cluster.two_voters|node.unconfined|policy.paused" $labels.kind }}info
-            {{- else if match "rule.no_effect|quota.reached|token.expiring|access.open" $labels.kind }}info
+            {{ if eq $labels.kind "cluster.no_majority" }}critical
+            {{- else if eq $labels.kind "cluster.two_voters" }}info
+            {{- else if eq $labels.kind "node.down" }}critical
+            {{- else if eq $labels.kind "node.disk_full" }}critical
+            {{- else if eq $labels.kind "node.network_conflict" }}critical
+            {{- else if eq $labels.kind "node.unconfined" }}info
+            {{- else if eq $labels.kind "vm.failed" }}critical
+            {{- else if eq $labels.kind "vm.pending" }}critical
+            {{- else if eq $labels.kind "pool.unavailable" }}critical
+            {{- else if eq $labels.kind "disk.lost" }}critical
+            {{- else if eq $labels.kind "policy.paused" }}info
+            {{- else if eq $labels.kind "standby.split_brain" }}critical
+            {{- else if eq $labels.kind "rule.no_effect" }}info
+            {{- else if eq $labels.kind "quota.reached" }}info
+            {{- else if eq $labels.kind "token.expiring" }}info
+            {{- else if eq $labels.kind "access.open" }}info
             {{- else }}warning{{ end }}
         annotations:
           summary: "the cluster has a problem of the kind {{ $labels.kind }}"

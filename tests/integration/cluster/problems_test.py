@@ -415,9 +415,9 @@ class Guests(ProblemCase):
 class Kinds(unittest.TestCase):
     kinds = set(re.findall(r'X\(\w+, "([^"]+)"', (ROOT / "messages/problem_kinds.hpp").read_text()))
 
-    def test_every_kind_is_tested_and_documented(self):
+    def test_every_kind_is_tested(self):
         self.assertEqual(self.kinds, set().union(*CAUSES.values(), *ELSEWHERE.values()))
-        for file, kinds in {**ELSEWHERE, "../apps/manual/how-to/problems.md": self.kinds}.items():
+        for file, kinds in ELSEWHERE.items():
             text = (ROOT / "tests" / file).read_text()
             self.assertEqual([kind for kind in kinds if kind not in text], [], file)
 
