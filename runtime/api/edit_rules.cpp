@@ -65,10 +65,8 @@ std::optional<std::string> default_of(const cli::command_spec& c, const cli::fla
 bool is_nic_setting(const model::vm_setting& s) { return s.field.starts_with("nics"); }
 
 void add_vm_rule(const model::vm_setting& setting, json& rule) {
-  const auto reset_fields = setting.reset_fields();
   for (const auto& other : model::vm_settings())
-    if (std::ranges::contains(reset_fields, other.path().field, &model::field_path::field) ||
-        other.flag == setting.requires_flag ||
+    if (setting.takes_along(other) ||
         (&other != &setting && is_nic_setting(setting) && is_nic_setting(other)))
       rule["with"].push_back(other.api_name());
   if (setting.change == model::effect::next_start) rule["restart"] = "always";

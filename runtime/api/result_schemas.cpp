@@ -13,6 +13,7 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/resource.hpp"
 #include "runtime/cli/core/shapes.hpp"
+#include "runtime/model/vm_settings.hpp"
 
 namespace blixard::api {
 namespace {
@@ -326,6 +327,10 @@ void result_schemas::add_unsampled_keys() {
                                          {"boot", text},
                                          {"watchdog", of_type("boolean")},
                                          {"return_memory", of_type("boolean")}});
+  for (const auto& setting : model::vm_settings())
+    if (!setting.label.empty() && setting.change == model::effect::next_start)
+      vm["next_start"]["properties"][setting.api_name()] =
+          setting.parser == model::syntax::toggle ? of_type("boolean") : text;
   auto& disk = members_at(named_["Disk"]);
   disk["copies"] = members_at(named_["DiskList"], {"disks"})["copies"] =
       members_at(named_["Vm"], {"disks"})["copies"];

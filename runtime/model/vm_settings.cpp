@@ -53,6 +53,12 @@ std::vector<field_path> vm_setting::reset_fields() const {
   return out;
 }
 
+bool vm_setting::takes_along(const vm_setting& other) const {
+  return other.flag == requires_flag ||
+         (other.path().is_nested() && other.path().outer == path().field && is_repeated) ||
+         std::ranges::contains(reset_fields(), other.path().field, &field_path::field);
+}
+
 bool vm_setting::is_merged() const noexcept { return !remove.value.empty(); }
 
 bool vm_setting::is_replaced_by_number() const {

@@ -155,6 +155,9 @@ struct vm_setting {
   /// Returns the default as a user would type it, or its description. Empty if there is none.
   [[nodiscard]] std::string shown_default() const;
   [[nodiscard]] std::vector<field_path> reset_fields() const;
+  /// Returns true if `vm set` with this flag requires or resets the other setting, which must
+  /// therefore be given again.
+  [[nodiscard]] bool takes_along(const vm_setting& other) const;
   /// Returns true if `vm set` adds to this list, instead of replacing it.
   [[nodiscard]] bool is_merged() const noexcept;
   /// Returns true if a pb::VmSet lists the field's number to replace it. Any other field is taken

@@ -5,6 +5,7 @@
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/node_names.hpp"
+#include "runtime/model/vm_settings.hpp"
 
 namespace blixard::cli {
 
@@ -25,7 +26,10 @@ std::string given_flags_text(const invocation& inv) {
     const bool selects = flag.name == selector_flag(inv);
     if (!inv.has(flag.name) || flag.offered != offered_in::all || selects) continue;
     if (flag.name == "--tenant" && inv.spec->group == "vm") continue;  // part of the VM's name
-    const bool may_be_secret = flag.name == "--env" || flag.name == "--password-hash";
+    const bool may_be_secret = flag.kind != completes::file &&
+                               std::ranges::any_of(model::vm_settings(), [&](const auto& setting) {
+                                 return setting.is_secret && setting.flag == flag.name;
+                               });
     for (const auto& value : inv.values(flag.name)) {
       out += " " + std::string{flag.name};
       if (flag.value.empty() || may_be_secret) continue;

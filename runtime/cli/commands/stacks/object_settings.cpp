@@ -232,6 +232,14 @@ settings settings_of(const pb::Vm& vm) {
   return without_defaults(pb::ObjectRef::VM, std::move(out));
 }
 
+std::string setting_text(const model::vm_setting& setting, const pb::VmSpec& spec) {
+  if (!model::is_set(spec, setting.path())) return {};
+  if (setting.parser == model::syntax::toggle) return "on";
+  std::string out;
+  for (const auto& value : vm_values(setting, spec)) out += (out.empty() ? "" : ", ") + value;
+  return out == setting.shown_default() ? "" : printable(out);
+}
+
 settings assigned_addresses_of(const pb::Vm& vm) {
   settings out;
   const auto& nics = vm.next().nics().empty() ? vm.nics() : vm.next().nics();

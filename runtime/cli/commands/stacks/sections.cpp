@@ -27,7 +27,7 @@ struct section_row {
   std::string_view defaults = {};  // "key=value|key=value"
   std::string_view chosen = {};    // "key|key"
   std::string_view secrets = {};
-  std::string_view fixed = {};  // besides `tenant` if is_per_tenant, and the table of VM settings
+  std::string_view fixed = {};  // besides `tenant` if is_per_tenant
 };
 
 constexpr auto section_rows = std::to_array<section_row>({
@@ -51,10 +51,7 @@ constexpr auto section_rows = std::to_array<section_row>({
      {},
      "bridge|vlan"},
     {object_ref::RULE, "rules", "rule create", true},
-    {object_ref::VM, "vms", "vm create", true,
-     "replica_lag=0s|iops=0|bandwidth=0|max_per_node=1|network=default",
-     "disk|pool|replicas|backend|firmware|screen|uuid|ip|mac|nic_name|protection",
-     "env|password_hash|user_data"},
+    {object_ref::VM, "vms", "vm create", true},  // the rest is in the table of VM settings
     {object_ref::DISK,
      "disks",
      "disk create",
@@ -104,6 +101,18 @@ bool is_fixed_key(const section_row& row, const key_spec& key) {
          std::ranges::count(split_choices(row.fixed), key.name) != 0;
 }
 
+void take_from_row(const model::vm_setting& setting, key_spec& key) {
+  using model::syntax;
+  key.of_vm = &setting;
+  key.is_chosen = setting.is_chosen;
+  key.is_secret = setting.is_secret;
+  // For these, `default_text` is the only word with which `vm set` can restore the default.
+  const bool lacks_zero = setting.parser == syntax::number || setting.parser == syntax::rate ||
+                          setting.parser == syntax::seconds || setting.parser == syntax::network;
+  if (lacks_zero && setting.none.empty() && !setting.is_chosen)
+    key.by_default = setting.default_text;
+}
+
 section make_section(const section_row& row) {
   section out{row.kind, row.name, row.create, row.is_per_tenant};
   for (const auto& flag : command_named(row.create).flags) {
@@ -119,7 +128,7 @@ section make_section(const section_row& row) {
     for (const auto& pair : split_choices(row.defaults))
       if (pair.starts_with(key.name + "=")) key.by_default = pair.substr(key.name.size() + 1);
     const auto of_vm = std::ranges::find(all_of_vms, key.flag.name, &model::vm_setting::flag);
-    if (row.kind == object_ref::VM && of_vm != all_of_vms.end()) key.of_vm = &*of_vm;
+    if (row.kind == object_ref::VM && of_vm != all_of_vms.end()) take_from_row(*of_vm, key);
     key.is_fixed = is_fixed_key(row, key);
     key.only_grows = key.name == (row.kind == object_ref::VM ? "disk" : "size");
     key.has_conditions = key.name == (row.kind == object_ref::POLICY ? "label" : "require");

@@ -61,17 +61,6 @@ std::string reset_value_of(const key_spec& key) {
   return key.by_default.empty() ? std::string{key.of_vm->none} : key.by_default;
 }
 
-/// Changing the first key requires or resets the second.
-constexpr auto linked_keys =
-    std::to_array<std::pair<std::string_view, std::string_view>>({{"initrd", "kernel"},
-                                                                  {"kernel", "initrd"},
-                                                                  {"anti_affinity", "max_per_node"},
-                                                                  {"anti_affinity", "soft"},
-                                                                  {"anti_affinity", "spread"},
-                                                                  {"network", "ip"},
-                                                                  {"network", "mac"},
-                                                                  {"network", "nic_name"}});
-
 class vm_planner {
  public:
   explicit vm_planner(object_plan& plan) : plan_(plan), context_(plan.context) {
@@ -268,7 +257,7 @@ class vm_planner {
     return values.empty() ? build::checked{} : plan_.run({plan_phase::release}, "vm set", values);
   }
 
-  [[nodiscard]] bool omits(const char* key) const {
+  [[nodiscard]] bool omits(const std::string& key) const {
     return plan_.current.contains(key) && !plan_.declared->values.contains(key);
   }
 
@@ -280,8 +269,8 @@ class vm_planner {
   /// The new VM has only what the file says, so that a later run can still create it. Even the
   /// trash does not keep secrets.
   build::checked replace() {
-    for (const char* key : {"env", "password_hash", "user_data"})
-      if (omits(key)) return secret_refusal(key);
+    for (const auto& key : section_of(pb::ObjectRef::VM).keys)
+      if (key.is_secret && omits(key.name)) return secret_refusal(key.name);
     for (const auto& [key, usual] : {std::pair{"disk", ""},
                                      {"pool", "default"},
                                      {"firmware", "bios"},
@@ -315,10 +304,12 @@ class vm_planner {
       if (!is_removed) out[key.name] = values->second;
       if (is_removed && undo.empty()) out[key.name] = {reset_value_of(key)};
     }
-    for (const auto& [one, other] : linked_keys)
-      if (const auto values = plan_.declared->values.find(other);
-          out.contains(one) && values != plan_.declared->values.end())
-        out[std::string{other}] = values->second;
+    for (const auto& setting : plan_.change.settings())
+      for (const auto& [name, values] : plan_.declared->values)
+        if (const auto* one = vm_key_named(setting.key()).of_vm, *other = vm_key_named(name).of_vm;
+            one != nullptr && other != nullptr && out.contains(setting.key()) &&
+            plan_.wanted.contains(name) && one->takes_along(*other))
+          out[name] = values;
     while (out.contains("nic_name") &&
            out["nic_name"].size() < values_in(plan_.wanted, "network").size())
       out["nic_name"].emplace_back("auto");

@@ -1,6 +1,8 @@
 #include "runtime/cli/commands/vm/next_start.hpp"
 
+#include "messages/domain/vm_pending.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/commands/vm/vm_cpu.hpp"
 #include "runtime/cli/commands/vm/vm_devices.hpp"
 #include "runtime/cli/commands/vm/vm_network.hpp"
@@ -38,6 +40,24 @@ std::string command_line_text(const pb::ProcessImage& process) {
   for (const auto& v : process.env()) out += quote_word(v.key() + "=" + v.value()) + " ";
   for (const auto& word : process.argv()) out += quote_word(word) + " ";
   if (!out.empty()) out.pop_back();
+  return out;
+}
+
+struct labelled_change {
+  const model::vm_setting& setting;
+  std::string upcoming;  // see setting_text()
+};
+
+/// Returns the pending changes of the settings that have a label.
+std::vector<labelled_change> labelled_changes(const pb::Vm& vm) {
+  std::vector<labelled_change> out;
+  if (!vm.has_next()) return out;
+  auto next = vm;
+  apply_pending_settings(next);
+  for (const auto& setting : model::vm_settings())
+    if (!setting.label.empty())
+      if (auto text = setting_text(setting, next.spec()); text != setting_text(setting, vm.spec()))
+        out.push_back({setting, std::move(text)});
   return out;
 }
 
@@ -89,8 +109,9 @@ void add_restart_changes(const pb::Vm& vm, changes& to) {
          "address ", addresses_text(upcoming), addresses_text(vm));
   to.add(has_other_macs, "MAC address ", macs_text(upcoming), macs_text(vm));
   if (next.boot_index() != 0) to.append_change("the changed guest settings");
-  if (next.has_tracks_changes())
-    to.append_change(next.tracks_changes() ? "change tracking" : "no change tracking");
+  for (const auto& [setting, text] : labelled_changes(vm))
+    to.append_change((text.empty() ? "no " : "") + std::string{setting.label} +
+                     (text.empty() || setting.parser == model::syntax::toggle ? "" : " " + text));
   if (next.has_screen()) to.append_change(next.screen() ? "a screen" : "no screen");
   const auto& next_boot = next.qemu();
   if (next.has_qemu()) {
@@ -127,7 +148,9 @@ json next_start_json(const pb::Vm& vm) {
   json out = json::object();
   if (next.copies() != 0) out["copies"] = next.copies();
   if (next.has_copy_lag_seconds()) out["copy_lag_seconds"] = next.copy_lag_seconds();
-  if (next.has_tracks_changes()) out["track_changes"] = next.tracks_changes();
+  for (const auto& [setting, text] : labelled_changes(vm))
+    out[setting.api_name()] =
+        setting.parser == model::syntax::toggle ? json(!text.empty()) : json(text);
   if (next.has_screen()) out["screen"] = next.screen();
   pb::Vm upcoming;
   *upcoming.mutable_nics() = next.nics();

@@ -82,17 +82,6 @@ result create_request(const pb::VmSpec& spec, const invocation& i, const request
   return propose(frame_kind::planned, command, c);
 }
 
-/// Flag pairs for the suggested `vm set` command. There the first flag either requires the second
-/// or resets its value, so both must be given.
-constexpr std::array<std::pair<std::string_view, std::string_view>, 7> linked_flags{
-    {{"--kernel", "--initrd"},
-     {"--initrd", "--kernel"},
-     {"--ssh-password", "--password-hash"},
-     {"--anti-affinity", "--max-per-node"},
-     {"--anti-affinity", "--soft"},
-     {"--anti-affinity", "--spread"},
-     {"--network", "--ip"}}};
-
 class vm_creation final : public procedure {
  public:
   explicit vm_creation(const procedure_plan& plan)
@@ -241,8 +230,11 @@ class vm_creation final : public procedure {
     const auto is_listed = [&](std::string_view flag) {
       return std::ranges::find(flags, flag) != flags.end();
     };
-    for (const auto& [one, other] : linked_flags)
-      if (is_listed(one) && !is_listed(other) && inv_.has(other)) flags.push_back(other);
+    for (const auto& one : model::vm_settings())
+      for (const auto& other : model::vm_settings())
+        if (is_listed(one.flag) && !is_listed(other.flag) && inv_.has(other.flag) &&
+            one.takes_along(other))
+          flags.push_back(other.flag);
     std::string command = command_about("vm set", vm.tenant(), vm.name());
     for (const auto flag : flags) {
       const bool can_be_set =

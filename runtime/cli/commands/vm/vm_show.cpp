@@ -18,6 +18,7 @@
 #include "runtime/cli/commands/cluster/stats.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
 #include "runtime/cli/commands/data/policy.hpp"
+#include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/commands/vm/firmware.hpp"
 #include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/commands/vm/next_start.hpp"
@@ -341,7 +342,6 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
   if (vm.spec().is_protected()) f.add("protection", "on");
   if (vm.workflow() != 0) f.add("locked by", "task " + std::to_string(vm.workflow()));
   for (const auto& flag : vm.unaccepted()) f.add("not accepted", printable(flag));
-  if (vm.spec().tracks_changes()) f.add("change tracking", "on, even with one replica");
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0)
     f.add("disk", format_size(vm.spec().disk_bytes()));
   // Other nodes that the VM has left hold only its work directory.
@@ -443,8 +443,8 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("health check", health_check_text(spec));
   f.add("restart", spec.has_restart() ? restart_text(spec.restart()) : "");
   f.add("stop timeout", std::to_string(stop_timeout_of(spec)) + " s");
-  if (spec.on_host_stop() != pb::HOST_STOP_MOVE)
-    f.add("on host stop", host_stop_name(spec.on_host_stop()));
+  for (const auto& setting : model::vm_settings())
+    if (!setting.label.empty()) f.add(std::string{setting.label}, setting_text(setting, spec));
   if (vm.restarts() + vm.crashes() != 0)
     f.add("restarts", std::to_string(vm.restarts()) + " requested; failed " +
                           std::to_string(vm.crashes()) + (vm.crashes() == 1 ? " time" : " times"));
