@@ -88,6 +88,12 @@ class RulesTest(unittest.TestCase):
         ("actors/a.cpp", 'return "ready" != m.state();', "text is compared"),
         ("actors/a.cpp", 'return m.state() == std::string_view{"ready"};', "text is compared"),
         ("actors/a.cpp", 'return std::ranges::find(all, "ready") != all.end();', "text is compared"),
+        *((path, code, "a message is searched") for path, code in (
+            ("runtime/api/a.cpp", "if (r.failure.message.find(session) != npos) go();"),
+            ("runtime/cli/a.cpp", 'if (why.hint == "see `pool list`") go();'),
+            ("apps/page/site/a.js", "if (hint.includes('--files')) go();"),
+            ("apps/terraform/a.go", 'ok := strings.Contains(err.Error(), "uuid")'),
+            ("apps/ansible/a.py", 'is_gone = "no VM" in str(error)'))),
         ("runtime/vm/a.cpp", "// tests/unit/vm/guards has them all", "tests/unit/vm/guards is not"),
     ]
     ALLOWED = [
