@@ -392,14 +392,43 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
          truncation_note(page.truncated(), page.next());
 }
 
-std::string changed_text(const P& p, const invocation& inv) {
+/// Sums up the runs that have succeeded since `begun`, and names the VMs that had none.
+std::string finished_run_text(const P& p, log_index begun) {
+  std::size_t vms = 0;
+  std::size_t disks = 0;
+  std::uint64_t bytes = 0;
+  std::uint64_t added_bytes = 0;
+  std::string skipped;
+  for (const auto& c : p.covers()) {
+    if (c.vm_id() == 0) continue;
+    if (c.good_id() > begun.value() && !c.followed().is_outdated()) {
+      ++(stands_for_disk(c.vm_id()) || c.followed().is_disk() ? disks : vms);
+      bytes += c.bytes();
+      added_bytes += c.added_bytes();
+      continue;
+    }
+    const auto why = is_following(p) ? printable(standby_note(c)) : "its disk has no data yet";
+    skipped += "skipped " + printable(subject_of(c)) + (why.empty() ? "" : ": " + why) + "\n";
+  }
+  auto what = std::to_string(vms) + (vms == 1 ? " VM" : " VMs");
+  if (disks != 0) what += " and " + std::to_string(disks) + (disks == 1 ? " disk" : " disks");
+  if (p.action() == P::SNAPSHOT)
+    return p.name() + " has taken snapshots of " + what + "\n" + skipped;
+  what += " (" + format_size(bytes) + ")";
+  if (is_following(p)) return p.name() + " has current copies of " + what + "\n" + skipped;
+  return p.name() + " has backed up " + what + ", which added " + format_size(added_bytes) +
+         " to the target\n" + skipped;
+}
+
+/// `index` is that of the command.
+std::string changed_text(const P& p, const invocation& inv, log_index index) {
   if (inv.spec->verb == "run" && inv.has("--wait") && inv.has("--test"))
     return "all VMs of " + p.name() + " have booted from their copies\n";
   if (inv.spec->verb == "run" && inv.has("--wait"))
-    return p.name() +
-           (has_retention(p.action())
-                ? " has run\n"
-                : " has told its VMs to " + policy_action_name(p.action()) + "\n") +
+    return (has_retention(p.action())
+                ? finished_run_text(p, index)
+                : p.name() + " has told its VMs to " + policy_action_name(p.action()) + "\n" +
+                      skipped_text(p, inv.names())) +
            unmatched_warning(p);
   if (inv.spec->verb == "run")
     return p.name() + " has started: " +
@@ -608,7 +637,7 @@ view policies_view() {
             if (inv.spec->verb == "list" || all.items_size() != 1)
               return policies_text(all, inv.names());
             return inv.spec->verb == "show" ? policy_text(all, inv.names())
-                                            : changed_text(all.items(0), inv);
+                                            : changed_text(all.items(0), inv, r.index);
           },
           [](const command_result& r, const invocation* inv) {
             const auto& all = r.answer->policies();

@@ -30,6 +30,7 @@ std::string policy_output(const std::string& line, const std::string& answer) {
   EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(answer, a.get()));
   command_result r;
   r.answer = a;
+  r.index = log_index{10};
   return render_text(r, typed(line));
 }
 
@@ -195,6 +196,24 @@ TEST(policy, show_says_why_a_test_or_a_start_did_not_happen) {
     covers { vm_id: 1 tenant: "default" vm: "db" action: START failed_ms: 86400000
              trouble: "no room" } } })"),
               ::testing::ContainsRegex("SKIPPED +NOTE\ndb +1970-01-02 00:00:00Z +no room\n"));
+}
+
+TEST(policy, a_run_that_was_waited_for_counts_its_vms_and_bytes_and_names_the_skipped_ones) {
+  const auto output = [](const std::string& action, const std::string& of_third = {}) {
+    return policy_output("policy run n --wait", "policies { items { name: 'n' action: " + action +
+                                                    R"(
+      counts { good: 3 }
+      covers { vm_id: 1 tenant: "default" vm: "db" good_id: 11 bytes: 2048 added_bytes: 1024 }
+      covers { vm_id: 2 tenant: "default" vm: "web" good_id: 12 bytes: 1024 added_bytes: 1024 }
+      covers { vm_id: 3 tenant: "shop" vm: "new" good_id: 9 bytes: 4096 )" +
+                                                    of_third + " } } }");
+  };
+  EXPECT_EQ(output("BACKUP"),
+            "n has backed up 2 VMs (3K), which added 2K to the target\n"
+            "skipped shop/new: its disk has no data yet\n");
+  EXPECT_THAT(output("SNAPSHOT"), HasSubstr("n has taken snapshots of 2 VMs\nskipped shop/new"));
+  EXPECT_THAT(output("FOLLOW", "followed { is_outdated: true }"),
+              HasSubstr("n has current copies of 2 VMs (3K)\nskipped shop/new: probably deleted"));
 }
 
 TEST(policy, a_vm_shows_its_last_good_backup_and_its_last_test) {
