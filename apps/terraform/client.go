@@ -36,7 +36,6 @@ const (
 // apiError is a refusal by the cluster or the provider. Only the cluster's have a code.
 type apiError struct {
 	Code, Message, Hint string
-	Flag                string   // the flag that is at fault, if the cluster has said so
 	Names               []string // of the objects that are missing or in the way
 }
 

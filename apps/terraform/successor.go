@@ -69,6 +69,9 @@ func (p *planner) tryInPlace(ctx context.Context, next object) (isTried bool, ev
 	o := p.withSecretsCleared(p.prior, next)
 	o["name"], o["tenant"], o["delete_data"] = p.prior["name"], p.prior["tenant"], p.prior["delete_data"]
 	if found, _ := p.compare(ctx, o); found.Action != "replace" {
+		if o["backend"] == "process" || o["command"] != nil {
+			return true, nil, nil // a process has no UUID, so its replacement cannot be forced
+		}
 		o["uuid"] = fmt.Sprintf("b11c5a4d-0000-4000-8000-%012d", len(p.notes.successors))
 	}
 	all, names := []object{}, []string{}
@@ -79,9 +82,7 @@ func (p *planner) tryInPlace(ctx context.Context, next object) (isTried bool, ev
 	}
 	var plan struct{ Changes []change }
 	err = p.api.post(ctx, "diff", object{"document": p.document(all...), "replace": names, "delete_data": true}, &plan)
-	if differs(o, next, "uuid") && refusalIn(err).Flag == "--uuid" {
-		return true, nil, nil // a process has no UUID, so its replacement cannot be forced
-	} else if err == nil {
+	if err == nil {
 		p.notes.successors = append(p.notes.successors, o)
 	}
 	for _, one := range all {

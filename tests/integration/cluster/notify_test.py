@@ -43,7 +43,7 @@ class Notify(Case):
     def failure_of_test(self, name):
         code, answer = self.nodes.ctl("notify", "test", name)
         self.assertNotEqual(code, 0)
-        return answer["error"]["message"]
+        return "; ".join(filter(None, map(answer["error"].get, ("message", "hint"))))
 
     def test_each_kind_of_target_gets_a_failure_as_plain_text(self):
         self.start(1)
@@ -84,10 +84,10 @@ class Notify(Case):
         self.nodes.ok("notify", "create", "untrusted", *smtp, *self.secret("pass word"), *ONLY_VMS)
         self.nodes.ok("notify", "create", "denied", *smtp, *ca, *self.secret("wrong"), *ONLY_VMS)
         self.nodes.ok("notify", "create", "hook", "--webhook", self.receiver.url + "/json", *ONLY_VMS)
-        self.assertIn("certificate", self.failure_of_test("untrusted"))
+        self.assertRegex(self.failure_of_test("untrusted"), "certificate.*; give the target its CA with --ca-file")
         self.assertIn("535 5.7.8 Authentication credentials invalid", self.failure_of_test("denied"))
         self.receiver.status = 404
-        self.assertIn("status 404", self.failure_of_test("hook"))
+        self.assertRegex(self.failure_of_test("hook"), "status 404[^;]*$")
         self.assertRegex(run("cluster", "status", "--connect", self.nodes[0].address)[1], "hook.*status 404")
         self.receiver.status = 200
         self.nodes.ok("notify", "test", "hook")

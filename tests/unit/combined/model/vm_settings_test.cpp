@@ -10,6 +10,7 @@
 #include "messages/domain/vm_pending.hpp"
 #include "runtime/api/routes.hpp"
 #include "runtime/cli/commands/vm/same_vm.hpp"
+#include "runtime/cli/core/format.hpp"
 #include "tests/unit/combined/model/setting_examples.hpp"
 #include "tests/unit/combined/model/typed_commands.hpp"
 
@@ -101,6 +102,35 @@ TEST(vm_settings, typing_the_default_changes_nothing) {
     const auto without = typed_commands{}.type(create_without(s) + " --stopped");
     ASSERT_EQ(with.message(), "");
     EXPECT_EQ(values_of(s, with.vm().spec()), values_of(s, without.vm().spec()));
+  }
+}
+
+TEST(vm_settings, an_invalid_value_is_refused_with_the_flag_in_the_details) {
+  for (const auto& s : vm_settings()) {
+    if (s.parser == syntax::toggle || s.parser > syntax::choice) continue;
+    const auto line = create_without(s, " " + std::string{s.flag} + " nonsense");
+    const auto request = cli::parse_command(*cli::split_words(line)).and_then([](const auto& i) {
+      return i.spec->build(i, {});
+    });
+    ASSERT_FALSE(request) << line;
+    EXPECT_EQ(request.error().details.flag, s.flag);
+  }
+}
+
+TEST(vm_settings, a_setting_with_a_label_is_shown_unless_it_has_its_default) {
+  for (const auto& s : vm_settings()) {
+    if (s.label.empty()) continue;
+    typed_commands cluster;
+    const auto shown_after = [&cluster](const std::string& line) {
+      cli::command_result r;
+      r.answer = std::make_shared<pb::Answer>(cluster.type(line));
+      return cli::render_text(r, *cli::parse_command(*cli::split_words("vm show db")));
+    };
+    EXPECT_FALSE(shown_after(create_without(s)).contains(s.label));
+    cluster.f.observe("db", pb::PHASE_RUNNING);
+    const auto start = s.change == effect::next_start ? "\nnext start +" : "\n";
+    EXPECT_THAT(shown_after("vm set db" + typed(s)),
+                ::testing::ContainsRegex(start + std::string{s.label}));
   }
 }
 

@@ -3,7 +3,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "messages/domain/error_details.hpp"
+#include "messages/domain/levels.hpp"
 #include "runtime/state/tables/sessions.hpp"
+#include "runtime/state/tables/tables.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {
@@ -116,6 +119,7 @@ TEST(session, a_different_command_with_the_same_sequence_number_is_rejected) {
   f.run(in_session(fixture::put_command("a", "1"), "c", 1));
   const auto other = f.apply(in_session(fixture::put_command("a", "2"), "c", 1));
   EXPECT_EQ(code_of(*other.answer), errc::conflict);
+  EXPECT_EQ(details_of(*other.answer).cause, error_cause::sequence_reused);
   EXPECT_FALSE(other.duplicate);
   EXPECT_EQ(f.get("a").kv().value(), "1");
   auto again = in_session(fixture::put_command("a", "1"), "c", 1);
@@ -165,6 +169,22 @@ TEST(session, the_text_of_an_answer_is_not_part_of_the_digest) {
   b.remember("c", 1, 7, "answer", 1, "it fits nowhere");
   EXPECT_EQ(a.sum(), b.sum());
   EXPECT_NE(*a.look_up("c", 1).texts, *b.look_up("c", 1).texts);
+}
+
+TEST(session, the_details_of_an_error_are_repeated_but_are_not_part_of_the_digest) {
+  raised_fixture raised;
+  fixture at_level_0;
+  const auto create = fixture::create_command(fixture::spec_of("web"), 1);
+  at_level_0.register_node(fixture::node_of(1));
+  for (auto* f : std::array<fixture*, 2>{&raised, &at_level_0}) {
+    f->run(create);
+    ASSERT_EQ(code_of(f->run(in_session(create, "c", 1))), errc::already_exists);
+    pb::Answer digested;
+    ASSERT_TRUE(digested.ParseFromString(*f->sm.contents().sessions.look_up("c", 1).answer));
+    EXPECT_FALSE(digested.has_details());
+  }
+  const auto repeated = raised.run(in_session(create, "c", 1));
+  EXPECT_EQ(details_of(repeated).names.size(), testing::tested_level() >= codes_level ? 1U : 0U);
 }
 
 TEST(session, at_level_0_only_the_sequence_number_identifies_a_retry) {
