@@ -14,6 +14,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/event_text.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
@@ -335,7 +336,7 @@ std::string events_text(const command_result& r, const invocation& inv, std::siz
     std::vector row{std::to_string(e.index()), format_utc(e.time_ms()),
                     printable(who_text(e.who(), inv.names()))};
     if (is_wide) row.insert(row.end(), {printable(from_text(e.who())), printable(e.kind())});
-    row.push_back(printable(e.text()));
+    row.push_back(printable(event_text(e, inv.names())));
     table.add(row);
     std::ranges::fill(row, std::string{});
     for (const auto& line : detail_lines(e)) {

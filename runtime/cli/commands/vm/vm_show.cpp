@@ -15,6 +15,7 @@
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/event_text.hpp"
 #include "runtime/cli/commands/cluster/stats.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
 #include "runtime/cli/commands/data/policy.hpp"
@@ -68,7 +69,7 @@ class vm_rows {
                        dash_if(!guest_has_nics(*vm), address_cell(*vm)), backend_text(*vm),
                        std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
                        std::to_string(failures), dash_if(!vm->has_lifetime(), job_cell(*vm)),
-                       printable(reason_cell(*vm))});
+                       printable(names.in(reason_cell(*vm)))});
       any_restarted_ = any_restarted_ || failures != 0;
       any_address_ = any_address_ || guest_has_nics(*vm);
       any_reason_ = any_reason_ || !reason_cell(*vm).empty();
@@ -200,11 +201,12 @@ std::string restart_text(const pb::RestartPolicy& p) {
 }
 
 /// Formats the VM's recent events, oldest first. They explain its placement and its restarts.
-std::string history_text(const google::protobuf::RepeatedPtrField<pb::VmEvent>& events) {
+std::string history_text(const google::protobuf::RepeatedPtrField<pb::VmEvent>& events,
+                         const node_names& names) {
   if (events.empty()) return {};
   std::string out = "history:\n";
   for (const auto& e : events)
-    out += "  " + format_utc(e.time_ms()) + "  " + printable(e.text()) +
+    out += "  " + format_utc(e.time_ms()) + "  " + printable(event_text(e, names)) +
            (e.who().empty() ? "" : " (by " + printable(e.who()) + ")") + "\n";
   return out;
 }
@@ -407,7 +409,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("health", health_text(vm));
   const auto failover = failover_text(vm, names);
   f.add("reason", failover);
-  f.add(failover.empty() ? "reason" : "warning", vm_reason_text(vm));
+  f.add(failover.empty() ? "reason" : "warning", names.in(vm_reason_text(vm)));
   f.add("desired", shown_desired(vm));
   f.add("auto-delete", job_text(vm));
   f.add("node", dash_if(vm.node() == 0, names.of(vm.node())));
@@ -456,7 +458,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   auto out = f.str() + setting_warnings_text(vm) + misplaced_text(vm, names) +
              rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
-  return out + last_day_text(vm.figures()) + history_text(vm.events());
+  return out + last_day_text(vm.figures()) + history_text(vm.events(), names);
 }
 
 std::string vm_line(const pb::Vm& vm, const node_names& names) {
@@ -465,7 +467,7 @@ std::string vm_line(const pb::Vm& vm, const node_names& names) {
   out += pending_warm_text(vm);
   if (vm.health() != pb::HEALTH_UNKNOWN) out += ", " + health_label(vm.health());
   if (const auto& why = vm.reason().empty() ? vm.health_reason() : vm.reason(); !why.empty())
-    out += " (" + printable(why) + ")";
+    out += " (" + printable(names.in(why)) + ")";
   if (const auto waits = next_start_text(vm); !waits.empty())
     out += "; at the next start: " + waits;
   if (const auto disks = pending_disks_text(vm); !disks.empty()) out += "; " + disks;

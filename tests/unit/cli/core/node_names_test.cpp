@@ -94,6 +94,30 @@ TEST(node_names, text_output_uses_names_and_json_keeps_ids) {
   EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["node"], 2);
 }
 
+TEST(node_names, the_reports_of_a_guard_are_shown_with_names) {
+  const std::string report = "the replica on node 2: Connection refused";
+  auto vm = test::sample_vm();
+  vm.set_reason(report);
+  vm.add_events()->set_text(report);
+  vm.mutable_events()->rbegin()->mutable_why()->set_said(report);
+  auto shown = test::good();
+  *shown.mutable_vm() = vm;
+  auto listed = test::good();
+  *listed.mutable_vms()->add_vms() = vm;
+  auto events = test::good();
+  auto& event = *events.mutable_events()->add_items();
+  event.set_text(report);
+  event.mutable_why()->set_said(report);
+  for (const auto& [line, answer] :
+       {std::pair{"vm show web", shown}, {"vm list", listed}, {"event list", events}}) {
+    auto inv = command(line);
+    inv.nodes = std::make_shared<const node_names>(sample_names());
+    const auto text = render_text(test::result_from(answer), inv);
+    EXPECT_THAT(text, HasSubstr("the replica on node rack-7")) << line;
+    EXPECT_THAT(text, ::testing::Not(HasSubstr("node 2"))) << line;
+  }
+}
+
 TEST(node_names, a_removed_node_keeps_its_name_only_until_another_node_takes_it) {
   pb::Answer list;
   for (const auto* name : {"reused", "reused", "reused", "retired", "retired"}) {
