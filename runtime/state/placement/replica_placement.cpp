@@ -85,8 +85,13 @@ bool is_on_healthy_node(const inventory& in, const pb::Disk::Copy& copy) {
   return n != nullptr && is_healthy(*n->info);
 }
 
+bool is_removed_node(const inventory& in, std::uint64_t id) {
+  const auto* node = in.find(node_id{id});
+  return node == nullptr || node->info->removed();
+}
+
 bool is_on_removed_node(const inventory& in, const pb::Disk::Copy& copy) {
-  return has_left(in, copy) || in.find(node_id{copy.node()})->info->removed();
+  return has_left(in, copy) || is_removed_node(in, copy.node());
 }
 
 /// Returns true if the VM's guard maintains its replicas.
@@ -614,6 +619,7 @@ node_id node_without_failover(const inventory& in, const pb::Vm& vm) {
 }
 
 bool has_replica_to_explain(const inventory& in, const pb::Vm& vm) {
+  if (std::ranges::any_of(vm.traces(), [&](auto id) { return is_removed_node(in, id); })) return true;
   return std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
     return std::ranges::any_of(disk.copies(), [&](const auto& c) {
       return c.has_move() || is_on_removed_node(in, c) ||
@@ -631,6 +637,9 @@ void show_removed_replicas(const inventory& in, pb::Disk& disk) {
 
 void show_removed_replicas(const inventory& in, pb::Vm& vm) {
   for (auto& disk : *vm.mutable_disks()) show_removed_replicas(in, disk);
+  // Nobody can list or delete the leftover files of a removed node, unless it joins again.
+  auto& traces = *vm.mutable_traces();
+  traces.erase(std::remove_if(traces.begin(), traces.end(), [&](auto id) { return is_removed_node(in, id); }), traces.end());
 }
 
 bool explains_migration(const inventory& in, const pb::Vm& vm, const pb::VmExplain& q) {

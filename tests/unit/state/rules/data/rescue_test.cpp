@@ -1,4 +1,5 @@
 // Tests what --accept-loss uses and keeps, and the problems and advice around it.
+#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/data/rescue.hpp"
 
 #include <gmock/gmock.h>
@@ -255,6 +256,15 @@ TEST_F(removed_replicas, a_file_that_another_replica_has_replaced_is_kept_but_no
   EXPECT_EQ(record().kept_size(), 1);
   EXPECT_EQ(record().removals_size(), 0);
   EXPECT_EQ(fix_of("disk.copy_kept"), "");
+}
+
+TEST_F(removed_replicas, the_leftover_files_of_a_removed_node_are_not_shown) {
+  run_in_sync("db");
+  remove();
+  auto shown = f.vm("db");
+  ASSERT_THAT(shown.traces(), ::testing::Contains(own));
+  show_removed_replicas(f.sm.contents().vms_and_nodes.inventory(), shown);
+  EXPECT_THAT(shown.traces(), ::testing::IsEmpty());
 }
 
 struct earlier_rescues : rescues {
