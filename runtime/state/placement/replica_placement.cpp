@@ -619,7 +619,8 @@ node_id node_without_failover(const inventory& in, const pb::Vm& vm) {
 }
 
 bool has_replica_to_explain(const inventory& in, const pb::Vm& vm) {
-  if (std::ranges::any_of(vm.traces(), [&](auto id) { return is_removed_node(in, id); })) return true;
+  if (std::ranges::any_of(vm.traces(), [&](auto id) { return is_removed_node(in, id); }))
+    return true;
   return std::ranges::any_of(vm.disks(), [&](const pb::Disk& disk) {
     return std::ranges::any_of(disk.copies(), [&](const auto& c) {
       return c.has_move() || is_on_removed_node(in, c) ||
@@ -639,7 +640,9 @@ void show_removed_replicas(const inventory& in, pb::Vm& vm) {
   for (auto& disk : *vm.mutable_disks()) show_removed_replicas(in, disk);
   // Nobody can list or delete the leftover files of a removed node, unless it joins again.
   auto& traces = *vm.mutable_traces();
-  traces.erase(std::remove_if(traces.begin(), traces.end(), [&](auto id) { return is_removed_node(in, id); }), traces.end());
+  traces.erase(std::remove_if(traces.begin(), traces.end(),
+                              [&](auto id) { return is_removed_node(in, id); }),
+               traces.end());
 }
 
 bool explains_migration(const inventory& in, const pb::Vm& vm, const pb::VmExplain& q) {

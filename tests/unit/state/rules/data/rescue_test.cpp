@@ -1,6 +1,6 @@
 // Tests what --accept-loss uses and keeps, and the problems and advice around it.
-#include "runtime/state/placement/replica_placement.hpp"
 #include "runtime/state/rules/data/rescue.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
 
 #include <gmock/gmock.h>
 
