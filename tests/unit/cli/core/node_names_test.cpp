@@ -95,7 +95,7 @@ TEST(node_names, text_output_uses_names_and_json_keeps_ids) {
 }
 
 TEST(node_names, the_reports_of_a_guard_are_shown_with_names) {
-  const std::string report = "the replica on node 2: Connection refused";
+  const std::string report = "the replica on node 2: refused";
   auto vm = test::sample_vm();
   vm.set_reason(report);
   vm.add_events()->set_text(report);
