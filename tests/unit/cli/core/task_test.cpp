@@ -187,7 +187,7 @@ TEST(wait_vm, reports_the_full_reason_and_the_fix) {
 TEST(wait_vm, fails_if_the_vm_has_exited_and_will_not_restart) {
   auto finished = vm_in(pb::PHASE_STOPPED);
   finished.mutable_vm()->set_desired(pb::DESIRED_STOPPED);
-  finished.mutable_vm()->set_reason("finished: exited with code 0");
+  finished.mutable_vm()->mutable_why()->set_code(pb::Why::FINISHED);
   auto failed = vm_in(pb::PHASE_FAILED);
   failed.mutable_vm()->mutable_spec()->mutable_restart()->set_when(pb::RESTART_NEVER);
   for (const auto& ended : {finished, failed}) {
@@ -201,7 +201,7 @@ TEST(wait_vm, fails_if_the_vm_has_exited_and_will_not_restart) {
     EXPECT_EQ(answer(u, ended, at(1)).what, kind::wait);
   }
   auto stopped = finished;  // stopped by a user, who may start it again
-  stopped.mutable_vm()->clear_reason();
+  stopped.mutable_vm()->clear_why();
   auto t = make("wait vm job");
   (void)t.start(at(0));
   EXPECT_EQ(answer(t, stopped, at(1)).what, kind::wait);
