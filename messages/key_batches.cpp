@@ -136,7 +136,7 @@ std::size_t size_of(frame_kind kind, std::string_view request) noexcept {
   const auto [shape, content] = view_of(kind, request);
   if (shape != form::batch) return 0;
   std::size_t count = 0;
-  for (wire::reader r{content}; r.more(); ++count) {
+  for (wire::reader r{content}; r.more() && count <= operations_max; ++count) {
     (void)r.next_tag();
     (void)r.text();
   }

@@ -3,15 +3,13 @@
 
 namespace blixard::actors {
 
-/// Returns false for any other query. A lone get of a missing key is one of those, because its
-/// error may have to say that this node's state is old.
+/// Returns false for any other query.
 bool state_reader::answer_gets(const origin& from, const frame& query, answers& out) {
   if (info_.witness) return false;
   gets_.clear();
   const auto form = batches::read(frame_kind::query, query.body().text(), gets_);
   if (form == batches::form::other) return false;
   state::get_keys(machine_.contents(), gets_, found_);
-  if (form == batches::form::lone && !found_.refusals.empty()) return false;
   if (batches::is_stale(query.body().text())) metrics_.stale_reads.add(gets_.size());
   const batches::answer_head head{machine_.applied_index(), info_.flags->term(), info_.self};
   const bool is_forwarded = from.peer && query.header().target == from.peer;

@@ -140,8 +140,7 @@ void router::handle_frame(received_frame a, client_session* client) {
       (void)io_->send(a.connection, error_answer(h.request, make_overloaded(100), info_.self));
     return;
   }
-  a.batch_size = static_cast<std::uint16_t>(
-      std::min(batches::size_of(h.kind, a.frame->body().text()), batches::operations_max));
+  a.batch_size = static_cast<std::uint16_t>(batches::size_of(h.kind, a.frame->body().text()));
   if (client != nullptr) return handle_client_frame(*client, std::move(a));
   // The router assigns the class of requests, so that a sender cannot raise its own priority.
   const auto cls = is_request(h.kind) ? priority::normal : h.cls;

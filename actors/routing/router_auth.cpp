@@ -14,6 +14,7 @@
 #include "actors/routing/router.hpp"
 #include "messages/domain/levels.hpp"
 #include "messages/domain/principal.hpp"
+#include "messages/key_batches.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/net/tls/tls_credentials.hpp"
 #include "runtime/state/core/level.hpp"
@@ -141,7 +142,10 @@ std::optional<error> router::check_proposal(const frame& f, subject about) const
     return make_error(errc::too_large, "the command has " + std::to_string(f.body().size()) +
                                            " bytes; at most " + std::to_string(command_max_bytes) +
                                            " can be replicated");
-  // A witness does not know the cluster's feature level, so the leader checks that.
+  // A witness does not know the cluster's feature level, so the leader checks that. An older leader
+  // does not, and its state would differ from ours after a newer command that only we cannot parse.
+  if (pb::Command c; info_.witness && !parse(c, f.body()))
+    return make_error(errc::invalid_argument, "not a command");
   const auto level = info_.witness ? limits::level : info_.level.load(std::memory_order_relaxed);
   if (about == subject::key_write && kind == frame_kind::command && level >= key_batches_level)
     return std::nullopt;
@@ -162,7 +166,7 @@ void router::handle_client_frame(client_session& session, received_frame a) {
   const auto about =
       kind == frame_kind::admin ? subject::other : state::subject_of(kind, a.frame->body());
   if (a.batch_size > limits::client_outstanding_max) {
-    invalid_count_.add();
+    invalid_count_.add(a.operations());
     return reject_request(
         a, make_error(errc::too_large, "a batch may have at most " +
                                            std::to_string(limits::client_outstanding_max) +
@@ -170,7 +174,7 @@ void router::handle_client_frame(client_session& session, received_frame a) {
   }
   if (is_command(kind))
     if (const auto why = check_proposal(*a.frame, about)) {
-      invalid_count_.add();
+      invalid_count_.add(a.operations());
       return reject_request(a, *why);
     }
   if (session.waiting == 0 && !has_to_wait(session, *a.frame))
@@ -247,7 +251,7 @@ std::optional<error> router::authorize(client_session& session, const frame& f, 
                       "this node is behind the cluster and cannot check permissions",
                       "ask another node");
   if (auto why = check_access(auth_, session, f, about)) {
-    denied_count_.add();
+    denied_count_.add(std::max<std::size_t>(batches::size_of(kind, f.body().text()), 1));
     if (session.category == client_identity::kind::named && why->code == errc::permission_denied)
       note_denial(session, f, about);
     return why;

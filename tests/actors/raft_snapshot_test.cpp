@@ -268,6 +268,21 @@ TEST(raft_actor, the_size_of_the_log_also_triggers_a_snapshot) {
   EXPECT_EQ(n.seen.snapshots_wanted, 1);
 }
 
+TEST(raft_actor, a_snapshot_leaves_only_16_mebibytes_of_the_entries_that_no_member_needs) {
+  leader_without_2 n;
+  n.lead();
+  n.pass(15);
+  n.put_half_mebibytes(80);
+  caf::anon_send(n.to.raft,
+                 snapshot_stored{{.index = log_index{82},
+                                  .term = term{2},
+                                  .conf = {.voters = {node_id{1}, node_id{2}, node_id{3}}},
+                                  .data = slice::copy_of("state")}});
+  n.run();
+  ASSERT_EQ(n.seen.compacted.size(), 1u);
+  EXPECT_GE(n.seen.compacted.front(), log_index{82 - 32});
+}
+
 TEST(raft_actor, the_log_is_retained_for_a_lagging_member_that_still_answers) {
   leader_without_2 n;
   n.lead();

@@ -244,6 +244,41 @@ TEST(raft_actor, followers_are_notified_of_a_commit_after_the_command_is_applied
   EXPECT_EQ(n.notices(), before + 1);
 }
 
+TEST(raft_actor, the_next_append_replaces_a_commit_notice_that_is_still_waiting) {
+  raft_node n({node_id{1}, node_id{2}, node_id{3}});
+  n.lead_three();
+  n.propose(kv_put("a"), request_id{3});
+  n.run();
+  n.others_acknowledge(3);
+  const auto before = n.notices();
+  n.propose(kv_put("b"), request_id{4});
+  n.run();
+  n.apply(3);
+  EXPECT_EQ(n.notices(), before);
+}
+
+TEST(raft_actor, the_limits_on_proposals_and_reads_count_the_operations_of_batches) {
+  constexpr std::uint16_t size = limits::client_outstanding_max;
+  raft_node n({node_id{1}, node_id{2}, node_id{3}});
+  n.lead_three();
+  pb::Command c;
+  for (std::size_t i = 0; i < size; ++i) c.mutable_kv_puts()->add_puts()->set_key("k");
+  const auto batch = frame::make({.kind = frame_kind::command}, to_slice(c));
+  for (std::size_t i = 0; i < limits::proposals_max / size; ++i) n.propose(batch, request_id{1});
+  reads gets;
+  gets.list.assign(limits::reads_max / size,
+                   {origin{.where = origin::kind::connection, .batch_size = size}, batch});
+  caf::anon_send(n.to.raft, std::move(gets));
+  n.run();
+  EXPECT_TRUE(n.seen.answers.empty());
+  n.propose(kv_put("a"), request_id{2});
+  reads one_more;
+  one_more.list.push_back({origin{.where = origin::kind::connection}, batch});
+  caf::anon_send(n.to.raft, std::move(one_more));
+  n.run();
+  EXPECT_EQ(n.seen.answers.size(), 2u);
+}
+
 TEST(raft_actor, writing_only_a_commit_index_is_delayed_by_a_tenth_of_a_second) {
   raft_node n({node_id{1}});
   n.lead();

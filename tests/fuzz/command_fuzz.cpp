@@ -3,6 +3,7 @@
 // with Protobuf, and a snapshot must lose nothing.
 #include <google/protobuf/stubs/logging.h>
 
+#include "messages/key_batches.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/tables/command_view.hpp"
 #include "runtime/state/tables/machine.hpp"
@@ -28,6 +29,21 @@ void check_put_matches_protobuf(const slice& data) {
   CHECK_EQ(c.kv_put().if_version(), put->if_version);
 }
 
+void check_batch_matches_protobuf(const slice& data) {
+  CHECK_LE(batches::answer_reader{data.text()}.next().value_or("").size(), data.size());
+  std::vector<batches::operation> puts;
+  const auto form = batches::read(frame_kind::command, data.text(), puts);
+  if (form == batches::form::other) return;
+  pb::Command c;
+  CHECK(c.ParseFromArray(data.data(), static_cast<int>(data.size())));
+  CHECK_EQ(batches::size_of(frame_kind::command, data.text()),
+           static_cast<std::size_t>(c.kv_puts().puts_size()));
+  for (int i = 0; const auto& put : puts) {
+    const auto& expected = form == batches::form::lone ? c.kv_put() : c.kv_puts().puts(i++);
+    CHECK(expected.key() == put.key && expected.value() == put.value);
+  }
+}
+
 // A command that is accepted from a client must not be one of the nodes' internal commands.
 void check_client_cannot_send_internal(const slice& data) {
   pb::Command c;
@@ -51,6 +67,7 @@ void one(input in) {
     e.kind = head % 16 == 15 ? entry_kind::conf : entry_kind::normal;
     e.data = whole(in.text(head / 16));
     check_put_matches_protobuf(e.data);
+    check_batch_matches_protobuf(e.data);
     check_client_cannot_send_internal(e.data);
     const auto first = a.apply(e);
     const auto second = b.apply(e);

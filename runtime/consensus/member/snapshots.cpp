@@ -131,7 +131,8 @@ log_index snapshots::first_to_keep(log_index taken) {
   const auto spare =
       std::max(raft::first_to_keep(taken, {}, limit.keep), marks_.reach(spare_log_max_bytes));
   const auto needed = raft::first_to_keep(taken, peers, {.always = 0, .most = limit.keep.most});
-  return std::min(std::max(std::min(spare, needed), marks_.reach(limit.most_bytes)), taken.next());
+  const auto wanted = std::min(spare, needed);
+  return std::min(std::max(wanted, marks_.reach(limit.most_bytes)), taken.next());
 }
 
 // ---------------------------------------------------------------- transfers

@@ -66,7 +66,12 @@ void state_replica::apply_answered() {
 }
 
 void state_replica::apply_answered_entries() {
-  for (const auto& e : answered_) apply_one(e);
+  for (const auto& e : answered_) {
+    apply_one(e);
+    CHECK(result_.refused_puts.empty());
+  }
+  // The last put's version proves that the promised versions are the stored ones.
+  if (!answered_.empty()) CHECK_EQ(result_.answer->kv().version(), answered_version_);
   dispose(answered_);
   answered_bytes_ = answered_version_ = 0;
 }

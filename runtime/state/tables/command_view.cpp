@@ -5,6 +5,7 @@
 
 #include "messages/domain/levels.hpp"
 #include "messages/domain/objects.hpp"
+#include "messages/key_batches.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "messages/wire.hpp"
 #include "runtime/state/tables/table.hpp"
@@ -147,6 +148,9 @@ subject subject_of(frame_kind kind, const slice& body) noexcept {
       (void)r.fail();
   }
   if (!r.ok() || operations > 1) return subject::unreadable;
+  // The limits count a batch's operations, so they must not be hidden among other fields.
+  const std::uint32_t batch = reads ? int{q::kKvGetsFieldNumber} : int{c::kKvPutsFieldNumber};
+  if (operation == batch && batches::size_of(kind, body.text()) == 0) return subject::unreadable;
   if (reads) {
     if (operation >= q::kKvGetFieldNumber && operation <= q::kKvGetsFieldNumber)
       return subject::key_read;

@@ -316,8 +316,7 @@ void key_commands::remove(const pb::KvDelete& del, pb::Answer& answer, changes& 
 /// Answers a batch that batches::read() does not accept.
 void refuse_batch(pb::Answer& answer) {
   refuse(answer, errc::invalid_argument,
-         "a batch must have between 1 and " + std::to_string(batches::operations_max) +
-             " operations, no conditions, and no other fields");
+         "a batch must hold only puts without a condition, or only gets, and nothing else");
 }
 
 // ---------------------------------------------------------------- queries

@@ -7,10 +7,9 @@
 Each system has three processes with their data on one file system, and a majority syncs a put before it is answered.
 All clients are connected to the leader. There are three kinds of load:
 
-    shared     10,000 keys with values of 256 bytes, without TLS. The clients share one connection, or two if Blixard
-               has more than 200 clients.
+    shared     10,000 keys with values of 256 bytes, without TLS. The clients share one connection.
     separate   The same, but each client has a connection of its own.
-    large      A million keys, and each put draws a size of 16 to 496 bytes. The clients share connections. All
+    large      A million keys, and each put draws a size of 16 to 496 bytes. The clients share one connection. All
                connections use TLS; Blixard's cluster is made by `init` and `join`, and its client has a user's token.
 
 All systems start empty and get the same puts as a warm-up. They then take turns in a shuffled order, and each turn
@@ -86,8 +85,8 @@ class Load:
         return LARGE if self.kind == "large" else SMALL
 
     def __str__(self) -> str:
-        how = {"shared": "shared connections, 10,000 keys", "separate": "a connection each, 10,000 keys",
-               "large": "shared connections, a million keys, TLS"}[self.kind]
+        how = {"shared": "one connection, 10,000 keys", "separate": "a connection each, 10,000 keys",
+               "large": "one connection, a million keys, TLS"}[self.kind]
         who = f"{self.clients} clients ({how})" if self.clients > 1 else "1 client (10,000 keys)"
         return f"{self.operations} of {who}"
 
@@ -202,8 +201,8 @@ def wait_until_quiet(system: System) -> None:
 
 def take_turn(system: System, load: Load, seconds: float, options: argparse.Namespace, *flags: str) -> Report:
     command = [*system.generator(), *flags]
-    if load.kind == "separate":
-        command += ["--connections", str(load.clients)]
+    if not isinstance(system, Floor):
+        command += ["--connections", str(load.clients if load.kind == "separate" else 1)]
     if load.kind == "large":
         command += ["--keys", str(options.large_keys)]
     result = compare.measure(system, command, READ if load.operations == "gets" else PUT_AT_LEADER, load.clients,

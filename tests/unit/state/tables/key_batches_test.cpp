@@ -99,6 +99,18 @@ TEST(batch_format, a_put_with_a_condition_or_a_sequence_is_not_plain) {
     EXPECT_TRUE(operations_in(frame_kind::command, c.SerializeAsString()).empty());
 }
 
+TEST(batch_format, a_batch_among_other_fields_is_unreadable_and_a_huge_one_is_not_counted_out) {
+  auto puts = batch_of({{"a", "1"}});
+  EXPECT_EQ(subject_of(frame_kind::command, to_slice(puts)), subject::key_write);
+  puts.set_seq(1);
+  EXPECT_EQ(subject_of(frame_kind::command, to_slice(puts)), subject::unreadable);
+  const auto gets = gets_of(std::vector<std::string>(5000, "k")).SerializeAsString();
+  const auto stale = testing::from_text<pb::Query>("stale: true").SerializeAsString();
+  EXPECT_EQ(subject_of(frame_kind::query, slice::copy_of(stale + gets)), subject::key_read);
+  EXPECT_EQ(subject_of(frame_kind::query, slice::copy_of(gets + stale)), subject::unreadable);
+  EXPECT_EQ(batches::size_of(frame_kind::query, gets), batches::operations_max + 1);
+}
+
 TEST(batch_format, requests_are_encoded_as_protobuf_encodes_them) {
   const auto puts = batch_of({{"a", std::string(300, 'v')}, {"b", ""}}).SerializeAsString();
   EXPECT_EQ(batches::encode(frame_kind::command, operations_in(frame_kind::command, puts)).text(),
