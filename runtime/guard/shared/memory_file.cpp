@@ -97,7 +97,8 @@ std::string header_text(const memory_header& h) {
               {"placed", h.placed},
               {"disks", h.disks},
               {"stream_bytes", h.stream_bytes},
-              {"stream_crc", h.stream_crc}}
+              {"stream_crc", h.stream_crc},
+              {"tool_files", h.tool_files}}
       .dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
@@ -111,7 +112,8 @@ tl::expected<memory_header, error> header_in(std::string_view text) try {
                        j.at("placed").get<std::uint64_t>(),
                        j.at("disks").get<std::vector<disk_mark>>(),
                        j.at("stream_bytes").get<std::uint64_t>(),
-                       j.at("stream_crc").get<std::uint32_t>()};
+                       j.at("stream_crc").get<std::uint32_t>(),
+                       j.value("tool_files", std::vector<std::int64_t>{})};
 } catch (const json::exception& e) {
   return damaged(e.what());
 }

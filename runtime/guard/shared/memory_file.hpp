@@ -47,6 +47,8 @@ struct memory_header {
   std::vector<disk_mark> disks;
   std::uint64_t stream_bytes = 0;
   std::uint32_t stream_crc = 0;
+  /// In a template, the guest agent's handles of the clone tool's files, if it has them open.
+  std::vector<std::int64_t> tool_files = {};
 };
 
 /// Checks that the disks have not changed since the memory was saved. Errors: errc::conflict,

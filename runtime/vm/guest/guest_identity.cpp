@@ -28,6 +28,7 @@ class identity_step::step_impl {
   [[nodiscard]] virtual std::optional<std::uint64_t> deadline() const = 0;
 
   std::optional<outcome> end;
+  tool_files open_files;
 
  protected:
   void fail(pb::Why::Code code, std::string_view detail = {}) {
@@ -113,6 +114,14 @@ std::string forbidden_command(const std::string& info) {
 
 std::string_view first_line_of(std::string_view text) { return text.substr(0, text.find('\n')); }
 
+/// Returns the request that opens the next of the tool's files. The answer file is opened first,
+/// because the tool removes both files when it finishes.
+agent_request request_to_open_next(const identity_step::tool_files& open) {
+  const json file = open.empty() ? json{{"path", clone_tool::answer_path}, {"mode", "r"}}
+                                 : json{{"path", clone_tool::orders_path}, {"mode", "r+"}};
+  return {"guest-file-open", file.dump(), timeout_ms};
+}
+
 /// Checks `guest-info`, then runs the command that starts the clone tool with a request.
 class tool_start final : public identity_step::step_impl {
  public:
@@ -181,14 +190,54 @@ class tool_start final : public identity_step::step_impl {
   std::optional<guest_command> command_;
 };
 
-/// Sends a request to the clone tool through files, which needs no new process in the guest. The
-/// answer file is opened first, because the tool removes both files when it finishes.
+/// The prepare step. If the files cannot be opened, each clone tries that itself.
+class tool_prepare final : public identity_step::step_impl {
+ public:
+  tool_prepare(agent_sender by, const guest_identity& source, std::uint64_t now_ms)
+      : call_(by), start_(std::move(by), clone_tool::verb::hold, source, now_ms) {
+    end = start_.end;
+  }
+
+  void work(std::uint64_t now_ms) override {
+    if (!start_.end) start_.work(now_ms);
+    if (!start_.end || !*start_.end) {
+      end = start_.end;
+      return;
+    }
+    const auto answer = call_.take();
+    const auto handle = answer && *answer ? json::parse(**answer, nullptr, false) : json{};
+    if (handle.is_number_integer()) open_files.push_back(handle.get<std::int64_t>());
+    if (open_files.size() == 2 || (answer && !handle.is_number_integer()))
+      end.emplace();
+    else if (!call_.is_open())
+      call_.submit(request_to_open_next(open_files));
+  }
+
+  [[nodiscard]] std::optional<std::uint64_t> deadline() const override {
+    if (!start_.end) return start_.deadline();
+    return call_.is_answered() ? std::optional<std::uint64_t>{0} : std::nullopt;
+  }
+
+ private:
+  agent_call call_;
+  tool_start start_;
+};
+
+/// Sends a request to the clone tool through files, which needs no new process in the guest.
 ///
-///   open answer ─► open orders ─► write ─► close ─► read until not empty ─► close
+///   open both files ─────────────┬─► write ─► close ─► read until not empty ─► close
+///   or check the open answer file ─┘
+///
+/// Files that were opened earlier outlive the tool. The answer is then there before the request.
 class tool_request final : public identity_step::step_impl {
  public:
-  tool_request(agent_sender by, const clone_tool::order& order, std::uint64_t now_ms)
+  tool_request(agent_sender by, const clone_tool::order& order,
+               const identity_step::tool_files& open, std::uint64_t now_ms)
       : call_(std::move(by)), order_(order), began_ms_(now_ms) {
+    if (open.size() == 2) {
+      open_files = open;
+      stage_ = stage::checking;
+    }
     submit(now_ms);
   }
 
@@ -207,7 +256,7 @@ class tool_request final : public identity_step::step_impl {
   [[nodiscard]] bool is_unanswered() const noexcept { return is_unanswered_; }
 
  private:
-  enum class stage : std::uint8_t { opening_answer, opening_orders, writing, closing, reading };
+  enum class stage : std::uint8_t { opening, checking, writing, closing, reading };
   static constexpr std::uint64_t pause_min_ms = 5;
   static constexpr std::uint64_t pause_max_ms = 500;
   /// How long to wait for the agent: QEMU reports its port as open only shortly after a clone
@@ -223,38 +272,40 @@ class tool_request final : public identity_step::step_impl {
 
   void submit(std::uint64_t now_ms) {
     switch (stage_) {
-      case stage::opening_answer:
-        return submit("guest-file-open", {{"path", clone_tool::answer_path}, {"mode", "r"}});
-      case stage::opening_orders:
-        return submit("guest-file-open", {{"path", clone_tool::orders_path}, {"mode", "r+"}});
+      case stage::opening:
+        return call_.submit(request_to_open_next(open_files));
       case stage::writing: {
         auto order = order_;
         order.unix_ms += now_ms - began_ms_;
-        return submit("guest-file-write",
-                      {{"handle", *orders_}, {"buf-b64", base64_encode(bytes_of_order(order))}});
+        return submit("guest-file-write", {{"handle", open_files.back()},
+                                           {"buf-b64", base64_encode(bytes_of_order(order))}});
       }
       case stage::closing:
-        return submit("guest-file-close", {{"handle", *orders_}});
+        return submit("guest-file-close", {{"handle", open_files.back()}});
+      case stage::checking:
       case stage::reading:
         return submit("guest-file-read",
-                      {{"handle", *answer_}, {"count", clone_tool::answer_max_bytes}});
+                      {{"handle", open_files.front()}, {"count", clone_tool::answer_max_bytes}});
     }
   }
 
   void on_response(const std::string& answer, std::uint64_t now_ms) {
     const auto parsed = json::parse(answer, nullptr, false);
     switch (stage_) {
-      case stage::opening_answer:
-      case stage::opening_orders:
+      case stage::opening:
         if (!parsed.is_number_integer()) return fail_step("its agent's response is invalid");
-        (answer_ ? orders_ : answer_) = parsed.get<std::int64_t>();
-        stage_ = orders_ ? stage::writing : stage::opening_orders;
+        open_files.push_back(parsed.get<std::int64_t>());
+        if (open_files.size() == 2) stage_ = stage::writing;
+        return;
+      case stage::checking:
+        if (field_of(parsed, "buf-b64") != "") return on_tool_absent();
+        stage_ = stage::writing;
         return;
       case stage::writing:
         stage_ = stage::closing;
         return;
       case stage::closing:
-        orders_.reset();
+        open_files.pop_back();
         stage_ = stage::reading;
         delivered_ms_ = now_ms;
         return pause(now_ms);
@@ -271,14 +322,18 @@ class tool_request final : public identity_step::step_impl {
   }
 
   void on_error(const error& why, std::uint64_t now_ms) {
-    const bool opens = stage_ == stage::opening_answer || stage_ == stage::opening_orders;
+    const bool opens = stage_ == stage::opening || stage_ == stage::checking;
     const bool is_absent = why.code == errc::unsupported;
     if (why.code == errc::unavailable ||
         (is_absent && renews() && now_ms < began_ms_ + agent_appears_ms))
       return pause(now_ms);
     if (!opens || (why.code != errc::invalid_argument && !is_absent)) return fail_step(why.message);
-    if (!renews()) return succeed();  // the tool is not running, so nothing is frozen
-    fail_step(is_absent ? why.message : "its programs were not frozen when its memory was saved");
+    is_absent&& renews() ? fail_step(why.message) : on_tool_absent();
+  }
+
+  void on_tool_absent() {
+    if (!renews()) return succeed();  // nothing is frozen
+    fail_step("its programs were not frozen when its memory was saved");
   }
 
   /// Schedules the next poll. Polling uses guest CPU time, so the interval grows with the wait.
@@ -287,8 +342,8 @@ class tool_request final : public identity_step::step_impl {
   }
 
   void close_files() {
-    for (const auto& handle : {orders_, answer_})
-      if (handle) submit("guest-file-close", {{"handle", *handle}});
+    for (const auto handle : std::exchange(open_files, {}))
+      submit("guest-file-close", {{"handle", handle}});
   }
 
   void succeed() {
@@ -307,17 +362,16 @@ class tool_request final : public identity_step::step_impl {
   std::uint64_t next_ms_ = 0;
   std::uint64_t delivered_ms_ = 0;
   bool is_unanswered_ = false;
-  stage stage_ = stage::opening_answer;
-  std::optional<std::int64_t> answer_;  // the agent's file handles
-  std::optional<std::int64_t> orders_;
+  stage stage_ = stage::opening;
 };
 
 /// The release step. If the clone tool does not answer, it may have died, so a second instance
 /// thaws the processes.
 class tool_release final : public identity_step::step_impl {
  public:
-  tool_release(agent_sender by, const clone_tool::order& order, std::uint64_t now_ms)
-      : by_(std::move(by)), request_(by_, order, now_ms) {}
+  tool_release(agent_sender by, const clone_tool::order& order,
+               const identity_step::tool_files& open, std::uint64_t now_ms)
+      : by_(std::move(by)), request_(by_, order, open, now_ms) {}
 
   void work(std::uint64_t now_ms) override {
     if (!recovery_) request_.work(now_ms);
@@ -363,25 +417,26 @@ clone_entropy clone_entropy::now() {
 
 identity_step identity_step::prepare(agent_sender by, const guest_identity& source,
                                      std::uint64_t now_ms) {
-  return identity_step{
-      std::make_unique<tool_start>(std::move(by), clone_tool::verb::hold, source, now_ms)};
+  return identity_step{std::make_unique<tool_prepare>(std::move(by), source, now_ms)};
 }
 
-identity_step identity_step::release(agent_sender by, std::uint64_t now_ms) {
+identity_step identity_step::release(agent_sender by, std::uint64_t now_ms,
+                                     const tool_files& open) {
   const auto fresh = clone_entropy::now();
   clone_tool::order order{.what = clone_tool::verb::release, .unix_ms = fresh.unix_ms};
   put(order.entropy, fresh.random);
-  return identity_step{std::make_unique<tool_release>(std::move(by), order, now_ms)};
+  return identity_step{std::make_unique<tool_release>(std::move(by), order, open, now_ms)};
 }
 
 identity_step identity_step::renew(agent_sender by, const guest_identity& clone,
-                                   const clone_entropy& fresh, std::uint64_t now_ms) {
+                                   const clone_entropy& fresh, std::uint64_t now_ms,
+                                   const tool_files& open) {
   CHECK_EQ(fresh.random.size(), fresh_bytes);
   auto order = order_for(clone_tool::verb::renew, clone);
   order.unix_ms = fresh.unix_ms;
   put(order.entropy, fresh.random);
   put(order.machine_id, hex_encode(std::string_view{fresh.random}.substr(order.entropy.size())));
-  return identity_step{std::make_unique<tool_request>(std::move(by), order, now_ms)};
+  return identity_step{std::make_unique<tool_request>(std::move(by), order, open, now_ms)};
 }
 
 identity_step::identity_step(std::unique_ptr<step_impl> how) : impl_(std::move(how)) {}
@@ -399,6 +454,10 @@ std::optional<std::uint64_t> identity_step::deadline() const {
 
 const std::optional<identity_step::outcome>& identity_step::end() const noexcept {
   return impl_->end;
+}
+
+const identity_step::tool_files& identity_step::open_files() const noexcept {
+  return impl_->open_files;
 }
 
 }  // namespace blixard::vm

@@ -6,7 +6,8 @@
 // `prepare` starts the clone tool (runtime/vm/clone_tool) in the guest, through the guest agent.
 // The tool freezes all other processes and waits for a request, so it is also waiting in every
 // clone. In the source VM it waits for at most hold_ms of guest time. In a clone it waits
-// indefinitely. It tells the two apart by the UUID of their QEMU.
+// indefinitely. It tells the two apart by the UUID of their QEMU. `prepare` also has the agent open
+// the tool's files, because that takes a clone longer than any other request.
 //
 // Each step is a pure state machine like guest_command. The guest's file systems must not be
 // frozen; its NICs may be up.
@@ -59,6 +60,10 @@ class identity_step {
   /// An error has one of the codes from Why::COPIES_NEED_AGENT to Why::GUEST_NOT_RENEWED.
   using outcome = tl::expected<void, pb::Why>;
 
+  /// The agent's handles of the clone tool's two files, or none. They are valid until a request has
+  /// used them or the guest reboots, and separately in each clone.
+  using tool_files = std::vector<std::int64_t>;
+
   static constexpr std::uint64_t hold_ms = 60'000;
   /// The timeout of each step.
   static constexpr std::uint64_t within_ms = 120'000;
@@ -72,11 +77,13 @@ class identity_step {
   /// Thaws the processes. Call it after every prepare(), once the guest is running again. If it
   /// fails, the processes thaw after hold_ms. Harmless if nothing is frozen. The error
   /// Why::GUEST_NOT_HELD means that the processes are thawed, but the clone tool had died.
-  [[nodiscard]] static identity_step release(agent_sender by, std::uint64_t now_ms);
+  [[nodiscard]] static identity_step release(agent_sender by, std::uint64_t now_ms,
+                                             const tool_files& open = {});
   /// Renews the identity of a running clone. If this fails, the clone's processes stay frozen and
   /// it has to be booted instead.
   [[nodiscard]] static identity_step renew(agent_sender by, const guest_identity& clone,
-                                           const clone_entropy& fresh, std::uint64_t now_ms);
+                                           const clone_entropy& fresh, std::uint64_t now_ms,
+                                           const tool_files& open = {});
 
   identity_step(identity_step&&) noexcept;
   identity_step& operator=(identity_step&&) noexcept;
@@ -87,6 +94,8 @@ class identity_step {
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
   /// Returns the result, or nullopt while the step is in progress.
   [[nodiscard]] const std::optional<outcome>& end() const noexcept;
+  /// Returns the files that a successful prepare() has opened.
+  [[nodiscard]] const tool_files& open_files() const noexcept;
 
   class step_impl;
 

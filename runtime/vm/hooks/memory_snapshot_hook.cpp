@@ -111,7 +111,7 @@ void memory_snapshot_hook::on_prepared(const identity_step::outcome& guest) {
 
 void memory_snapshot_hook::on_described(const tl::expected<machine_shape, error>& shape) {
   if (!shape) return close_stream(tl::unexpected(shape.error()));
-  header_ = {.machine = *shape, .qemu = {}, .placed = 0, .disks = {}};
+  header_ = {.machine = *shape, .qemu = {}, .placed = 0, .disks = {}, .tool_files = tool_files_};
   // List the disks in snapshot order and by name, because a clone's disks have other ids.
   auto attached = vm_.files.attached;
   std::stable_partition(attached.begin(), attached.end(),
@@ -212,7 +212,7 @@ void memory_snapshot_hook::poll_guest() {
 
 void memory_snapshot_hook::release() {
   stage_ = stage::releasing;
-  step_ = identity_step::release(make_agent_sender(), vm_.now_ms);
+  step_ = identity_step::release(make_agent_sender(), vm_.now_ms, std::exchange(tool_files_, {}));
 }
 
 void memory_snapshot_hook::on_released(const identity_step::outcome& guest) {
@@ -253,6 +253,7 @@ void memory_snapshot_hook::reconcile() {
 void memory_snapshot_hook::on_exit() {
   const auto was = std::exchange(stage_, stage::idle);
   step_.reset();
+  tool_files_.clear();
   releases_left_ = 0;
   if (socket_) ::shutdown(socket_.get(), SHUT_RDWR);
   if (job_.valid()) job_.wait();
@@ -273,6 +274,7 @@ void memory_snapshot_hook::on_time() {
   step_->work(vm_.now_ms);
   if (!step_->end()) return;
   const auto end = *step_->end();
+  if (stage_ == stage::preparing && !has_rebooted_) tool_files_ = step_->open_files();
   step_.reset();
   stage_ == stage::preparing ? on_prepared(end) : on_released(end);
 }

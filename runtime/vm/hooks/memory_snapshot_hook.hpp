@@ -50,7 +50,10 @@ class memory_snapshot_hook final : public vm_hook {
 
   void on_start() override;
   void on_qmp_connected() override;
-  void on_reboot() override { has_rebooted_ = true; }
+  void on_reboot() override {
+    has_rebooted_ = true;
+    tool_files_.clear();
+  }
   void reconcile() override;
   void on_exit() override;
   void on_event(fd_role /*role*/) override { on_time(); }
@@ -88,6 +91,7 @@ class memory_snapshot_hook final : public vm_hook {
   saved_handler on_resumed_;
   saved_memory files_;
   memory_header header_;
+  identity_step::tool_files tool_files_;
   outcome stream_result_;
   std::uint64_t poll_ms_ = 0;
   bool has_rebooted_ = false;  // since the guest was prepared

@@ -120,7 +120,7 @@ tl::expected<launch_plan, error> warm_hook::plan(const launch_context& context) 
   return cold;
 }
 
-tl::expected<launch_plan, describe::reason> warm_hook::plan_warm(launch_context context) const {
+tl::expected<launch_plan, describe::reason> warm_hook::plan_warm(launch_context context) {
   using describe::make_reason;
   const auto& vm = *vm_.wanted;
   if (!has_new_disks()) return tl::unexpected(make_reason(describe::reason::WARM_DISK_USED));
@@ -154,6 +154,7 @@ tl::expected<launch_plan, describe::reason> warm_hook::plan_warm(launch_context 
   auto out = make_plan(vm, context);
   if (!out) return tl::unexpected(cold_start_reason(out.error().message));
   out->warm = std::move(files);
+  tool_files_ = saved.tool_files;
   return std::move(*out);
 }
 
@@ -193,10 +194,11 @@ void warm_hook::begin_step() {
   const auto& warm = vm_.wanted->warm();
   if (warm.itself() && !warm.memory().prepared()) return finish_warm_start();
   if (warm.itself()) {
-    step_ = identity_step::release(submit, vm_.now_ms);
+    step_ = identity_step::release(submit, vm_.now_ms, std::exchange(tool_files_, {}));
   } else if (std::exchange(is_untouched_, false)) {
     const auto clone = vm_.identity();
-    step_ = identity_step::renew(submit, clone, clone_entropy::now(), vm_.now_ms);
+    step_ = identity_step::renew(submit, clone, clone_entropy::now(), vm_.now_ms,
+                                 std::exchange(tool_files_, {}));
   } else {
     boot_instead(cold_start_reason("its node was restarted before the guest had its own identity"));
   }

@@ -50,7 +50,7 @@ class warm_hook final : public vm_hook {
   /// Returns pb::WarmStart.planned_index, or 0 if no warm start is planned.
   [[nodiscard]] std::uint64_t planned() const;
   [[nodiscard]] bool has_new_disks() const;
-  [[nodiscard]] tl::expected<launch_plan, describe::reason> plan_warm(launch_context context) const;
+  [[nodiscard]] tl::expected<launch_plan, describe::reason> plan_warm(launch_context context);
   [[nodiscard]] bool can_begin_step() const;
   void begin_step();
   void finish_warm_start();
@@ -67,6 +67,7 @@ class warm_hook final : public vm_hook {
   std::uint64_t rolled_back_ = 0;  // the planned() for which no guest has had the disks yet
   describe::reason why_cold_;      // why abandoned_ was set
   bool is_untouched_ = false;      // no supervisor has started to renew this guest's identity
+  identity_step::tool_files tool_files_;  // those of the saved memory; empty if unknown
   std::optional<identity_step> step_;
   std::uint64_t step_deadline_ms_ = 0;  // deadline of step_
 };

@@ -49,13 +49,16 @@ class identity : public testing::Test {
       step.work(now_ms);
     }
     EXPECT_FALSE(step.deadline());
+    handles = step.open_files();
     const auto& end = step.end().value();
     return end ? "" : describe::sentence_for(end.error());
   }
 
   std::string prepare() { return run_step(identity_step::prepare(agent(), who, now_ms)); }
-  std::string release() { return run_step(identity_step::release(agent(), now_ms)); }
-  std::string renew() { return run_step(identity_step::renew(agent(), who, fresh, now_ms)); }
+  std::string release() { return run_step(identity_step::release(agent(), now_ms, handles)); }
+  std::string renew() {
+    return run_step(identity_step::renew(agent(), who, fresh, now_ms, handles));
+  }
 
   void refuse(const std::string& command, errc code, const std::string& text) {
     refusals.insert_or_assign(command, make_error(code, text));
@@ -86,6 +89,8 @@ class identity : public testing::Test {
   std::vector<json> commands;
   std::vector<clone_tool::order> orders;
   std::map<int, std::string> open_files;
+  identity_step::tool_files handles;  // of the last step
+  bool has_tool_exited = false;
   int reads = 0;
 
  private:
@@ -107,7 +112,7 @@ class identity : public testing::Test {
     if (command == "guest-file-read") {
       EXPECT_EQ(open_files.at(handle), clone_tool::answer_path);
       ++reads;
-      const bool is_done = !orders.empty() && now_ms >= clone_tool_replies_ms;
+      const bool is_done = has_tool_exited || (!orders.empty() && now_ms >= clone_tool_replies_ms);
       return json{{"buf-b64", base64_encode(is_done ? clone_tool_reply : "")}}.dump();
     }
     if (command == "guest-file-write") {
@@ -200,6 +205,34 @@ TEST_F(identity, renew_sends_the_identity_and_current_time_without_starting_a_pr
   EXPECT_THAT(order.links[0].address6,
               ElementsAre(0xfd, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 5));
   EXPECT_THAT(order.links[1].address, testing::Each(0));
+}
+
+TEST_F(identity, a_clone_uses_the_files_that_prepare_has_opened) {
+  ASSERT_EQ(prepare(), "");
+  refuse("guest-file-open", errc::invalid_argument, "No such file or directory");
+  EXPECT_EQ(renew(), "");
+  EXPECT_EQ(orders.size(), 1U);
+  EXPECT_THAT(open_files, IsEmpty());
+}
+
+TEST_F(identity, a_clone_opens_the_files_if_prepare_could_not) {
+  refuse("guest-file-open", errc::timeout, "it does not answer");
+  ASSERT_EQ(prepare(), "");
+  refusals.clear();
+  EXPECT_EQ(renew(), "");
+  EXPECT_EQ(orders.size(), 1U);
+}
+
+TEST_F(identity, the_answer_of_a_clone_tool_that_has_timed_out_is_no_renewal) {
+  ASSERT_EQ(prepare(), "");
+  has_tool_exited = true;
+  EXPECT_EQ(renew(),
+            "the clone did not get its own identity: its programs were not frozen when its memory "
+            "was saved");
+  ASSERT_EQ(prepare(), "");
+  EXPECT_EQ(release(), "");
+  EXPECT_THAT(orders, IsEmpty());
+  EXPECT_THAT(open_files, IsEmpty());
 }
 
 TEST_F(identity, a_failed_renew_reports_the_reason_in_time_and_leaves_no_file_open) {
