@@ -22,7 +22,7 @@ namespace {
 // `wait vm` pauses for a fraction of the time that it has waited, within these limits.
 constexpr std::uint32_t wait_poll_min_ms = 10;
 constexpr std::uint32_t wait_poll_max_ms = 100;
-constexpr std::uint32_t waited_per_pause = 16;
+constexpr std::uint32_t waited_per_pause = 32;
 constexpr std::uint32_t settle_poll_ms = 30;   // for `vm pause`, `vm suspend` and `vm resume`
 constexpr std::uint32_t follow_poll_ms = 300;  // for `vm logs --follow`
 constexpr std::uint32_t default_wait_ms = 60'000;

@@ -197,6 +197,7 @@ void serve(const order& source, const char* renew_sh, long agent) {
       failure_if_error(orders.fd() < 0 ? orders.fd() : answer.fd(), "create its files in /dev");
   if (problem.empty()) problem = self.hold(agent, renew_sh);
   report(problem.empty() ? done : problem.view());
+  raise_priority(0);
   if (problem.empty()) self.wait(orders, answer);
   for (const char* path : {orders_path, answer_path, output_path}) call(__NR_unlink, path);
   processes.thaw();

@@ -60,6 +60,7 @@ failure script::start(const char* source) {
   if (result < 0) return failure_if_error(result, "start /bin/sh");
   if (result == 0) become_shell(source, {input.from, output.fd(), output.fd(), waits.into});
   pid_ = result;
+  raise_priority(pid_);
   input_ = input.into;
   for (const int its : {input.from, waits.into}) call(__NR_close, its);
   return file{waits.from}.read().empty() ? last_output_line() : failure{};

@@ -1,5 +1,6 @@
 #include "runtime/vm/clone_tool/system.hpp"
 
+#include <linux/sched.h>
 #include <linux/time_types.h>
 
 // The compiler generates calls to these functions.
@@ -74,6 +75,11 @@ long write_file(const text& path, std::string_view bytes) {
 }
 
 bool exists(const text& path) { return call(__NR_access, path.c_str(), 0) == 0; }
+
+void raise_priority(long pid) {
+  const int lowest_real_time = 1;
+  call(__NR_sched_setscheduler, pid, SCHED_FIFO | SCHED_RESET_ON_FORK, &lowest_real_time);
+}
 
 void sleep_ms(long ms) {
   const __kernel_timespec span{ms / 1000, ms % 1000 * 1'000'000};

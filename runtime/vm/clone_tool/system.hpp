@@ -48,6 +48,10 @@ using failure = text;
 /// success.
 [[nodiscard]] failure failure_if_error(long result, std::string_view what);
 
+/// Lets the process run before the guest agent, whose polls would otherwise interrupt the renewal.
+/// Its children get the normal priority. 0 means this process. A failure only costs time.
+void raise_priority(long pid);
+
 /// An open file. Child programs do not inherit it (O_CLOEXEC).
 class file {
  public:

@@ -257,8 +257,8 @@ class tool_request final : public identity_step::step_impl {
 
  private:
   enum class stage : std::uint8_t { opening, checking, writing, closing, reading };
-  static constexpr std::uint64_t pause_min_ms = 5;
-  static constexpr std::uint64_t pause_max_ms = 500;
+  static constexpr std::uint64_t pause_min_ms = 2;
+  static constexpr std::uint64_t pause_max_ms = 1000;
   /// How long to wait for the agent: QEMU reports its port as open only shortly after a clone
   /// resumes.
   static constexpr std::uint64_t agent_appears_ms = 10'000;
@@ -338,7 +338,7 @@ class tool_request final : public identity_step::step_impl {
 
   /// Schedules the next poll. Polling uses guest CPU time, so the interval grows with the wait.
   void pause(std::uint64_t now_ms) {
-    next_ms_ = now_ms + std::clamp((now_ms - began_ms_) / 16, pause_min_ms, pause_max_ms);
+    next_ms_ = now_ms + std::clamp((now_ms - began_ms_) / 24, pause_min_ms, pause_max_ms);
   }
 
   void close_files() {

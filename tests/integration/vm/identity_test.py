@@ -30,6 +30,7 @@ head -c 16 /dev/urandom | od -An -tx1 >/tmp/drawn
 echo $(grep -o 'cmd: [0-9a-fx]*' /sys/kernel/tracing/trace | sed 's/.*[ x]//') >>/tmp/drawn
 [ "$(hostname)" != unfit ] || { echo "no token for it"; exit 3; }
 { wc -c </tmp/count; usleep 200000; wc -c </tmp/count; } >/tmp/seen
+echo $(cut -d' ' -f41 /proc/$$/stat /proc/$PPID/stat) >/tmp/policies
 END
 chmod 755 /etc/blixard/renew.d/look
 mount -t tracefs none /sys/kernel/tracing
@@ -104,6 +105,8 @@ class Identity(Case):
             self.assert_own_addresses(cluster, name, shown["nics"][0], base)
         self.assertEqual((len(drawn), len(ids)), (3, 4))
         self.assertIn("192.0.2.0/24 via", guest_exec(cluster, "near", "ip route"))
+        self.assertEqual(guest_exec(cluster, "near", "cat /tmp/policies"), "0 1",
+                         "a hook has the normal scheduling policy, and the shell that starts it has SCHED_FIFO")
         wait_for_ping(base["address"])
 
         cluster.ok("vm", "create", "unfit", "--image", "base@warm")

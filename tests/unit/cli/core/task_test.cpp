@@ -151,7 +151,7 @@ TEST(wait_vm, waits_one_minute_by_default_or_for_the_given_timeout) {
 TEST(wait_vm, polls_less_often_the_longer_it_has_waited) {
   auto t = make("wait vm web");
   (void)t.start(at(0));
-  for (const auto& [waited_ms, pause_ms] : {std::pair{1U, 10U}, {800U, 50U}, {30'000U, 100U}})
+  for (const auto& [waited_ms, pause_ms] : {std::pair{1U, 10U}, {1600U, 50U}, {30'000U, 100U}})
     EXPECT_EQ(answer(t, vm_in(pb::PHASE_STARTING), at(waited_ms)).wait_ms, pause_ms) << waited_ms;
 }
 
