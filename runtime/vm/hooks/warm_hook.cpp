@@ -1,22 +1,55 @@
 #include "runtime/vm/hooks/warm_hook.hpp"
 
+#include <arpa/inet.h>
+#include <sys/socket.h>
+
 #include <algorithm>
+#include <cerrno>
 #include <cstddef>
 #include <filesystem>
 #include <iterator>
 #include <utility>
 
 #include "messages/domain/firmware.hpp"
+#include "messages/domain/networks.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/hex.hpp"
 #include "runtime/disks/files/rollback.hpp"
 #include "runtime/guard/shared/console.hpp"
+#include "runtime/guard/shared/tap.hpp"
 #include "runtime/vm/host/host.hpp"
 #include "runtime/vm/host/last_run.hpp"
 #include "runtime/vm/host/warm_files.hpp"
 
 namespace blixard::vm {
 namespace {
+
+/// A host takes a second or two to set up the taps and routes of 50 VMs, which is longer than the
+/// first of them take to start.
+constexpr std::uint64_t routes_wait_ms = 5000;
+constexpr std::uint64_t routes_poll_ms = 10;
+
+/// Connecting a UDP socket only looks up the route, and sends nothing.
+bool is_address_unreachable(const std::string& address) {
+  sockaddr_in to{};
+  to.sin_family = AF_INET;
+  const unique_fd fd{::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+  return ::inet_pton(AF_INET, address.c_str(), &to.sin_addr) == 1 &&
+         ::connect(fd.get(), reinterpret_cast<const sockaddr*>(&to), sizeof to) != 0 &&
+         errno == EHOSTUNREACH;
+}
+
+/// An address of a routed network is unreachable until the host has added its route.
+bool lacks_host_route(const vm_common& vm) {
+  bool lacks = false;
+  if (vm.plan.taps.empty()) return false;
+  (void)run_in_namespace(vm.plan.network_space, [&] {
+    lacks = std::ranges::any_of(vm.wanted->nics(), [](const pb::Nic& nic) {
+      return !is_on_lan(nic) && is_address_unreachable(nic.address());
+    });
+  });
+  return lacks;
+}
 
 describe::reason cold_start_reason(const std::string& text) {
   auto why = describe::make_reason(describe::reason::WARM_SAID);
@@ -211,6 +244,8 @@ void warm_hook::on_time() {
   if (!step_->end() && vm_.now_ms < step_deadline_ms_) return;
   const auto end =
       step_->end().value_or(tl::unexpected(cold_start_reason("its guest did not respond in time")));
+  step_deadline_ms_ = std::min(step_deadline_ms_, vm_.now_ms + routes_wait_ms);
+  if (end && vm_.now_ms < step_deadline_ms_ && lacks_host_route(vm_)) return;
   step_.reset();
   if (!end) vm_.log().warn(describe::sentence_for(end.error()));
   // After a rollback, a failed release is harmless: the processes thaw after a timeout.
@@ -219,6 +254,7 @@ void warm_hook::on_time() {
 
 std::optional<std::uint64_t> warm_hook::deadline() const {
   if (can_begin_step()) return 0;
+  if (step_ && step_->end()) return vm_.now_ms + routes_poll_ms;
   return step_ ? step_->deadline() : std::nullopt;
 }
 
