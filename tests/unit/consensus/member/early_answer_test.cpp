@@ -17,8 +17,8 @@ using state::testing::code_of;
 using state::testing::fixture;
 
 /// A leader's replica. Each caller is known by its request ID.
-struct leader final : state_replica::listener {
-  explicit leader(fixture f = at_batches_level())
+struct leading_replica final : state_replica::listener {
+  explicit leading_replica(fixture f = at_batches_level())
       : replica(*this, std::move(f.sm), std::make_shared<const pb::Node>(fixture::node_of(1)), {}),
         committed_to(replica.state().applied_index()) {}
 
@@ -72,7 +72,7 @@ struct leader final : state_replica::listener {
 };
 
 TEST(early_answer, each_caller_gets_the_versions_that_its_puts_have_once_they_are_applied) {
-  leader l;
+  leading_replica l;
   l.commit(batch_of({{"a", "1"}, {"b", "2"}, {"c", "3"}, {"d", "4"}}), {0, 2, 1});
   ASSERT_EQ(l.answers.size(), 3U);
   EXPECT_EQ(l.stored("a").version(), 0U) << "it is not applied yet";
@@ -93,7 +93,7 @@ TEST(early_answer, each_caller_gets_the_versions_that_its_puts_have_once_they_ar
 }
 
 TEST(early_answer, versions_continue_after_those_of_puts_that_are_not_applied_yet) {
-  leader l;
+  leading_replica l;
   l.commit(batch_of({{"a", "1"}, {"b", "2"}, {"c", "3"}}), {3});
   l.commit(fixture::put_command("d", "4"));
   l.replica.apply_answered();
@@ -102,7 +102,7 @@ TEST(early_answer, versions_continue_after_those_of_puts_that_are_not_applied_ye
 }
 
 TEST(early_answer, a_read_a_conditional_write_and_a_tick_all_find_the_put) {
-  leader l;
+  leading_replica l;
   l.commit(fixture::put_command("k", "1"));
   l.replica.read({l.committed_to, {}});
   EXPECT_EQ(l.read_value, "1");
@@ -121,7 +121,7 @@ TEST(early_answer, a_read_a_conditional_write_and_a_tick_all_find_the_put) {
 }
 
 TEST(early_answer, a_refused_put_does_not_affect_its_neighbours) {
-  leader l;
+  leading_replica l;
   l.commit(batch_of({{"a", "1"}, {"", "2"}, {std::string(1025, 'k'), "3"}, {"d", "4"}}), {0, 0, 2});
   EXPECT_EQ(l.answers[0].kv().version(), l.stored("a").version());
   EXPECT_EQ(code_of(l.answers[1]), errc::invalid_argument);
@@ -131,10 +131,10 @@ TEST(early_answer, a_refused_put_does_not_affect_its_neighbours) {
 }
 
 TEST(early_answer, the_size_limit_counts_the_puts_that_are_not_applied_yet) {
-  auto f = leader::at_batches_level();
+  auto f = leading_replica::at_batches_level();
   state::testing::fill(f.sm);
   const std::string value((limits::state_max_bytes - f.sm.size().bytes) * 2 / 3, 'v');
-  leader l{std::move(f)};
+  leading_replica l{std::move(f)};
   l.commit(fixture::put_command("first", value));
   ASSERT_EQ(l.replica.last_answered(), l.committed_to);
   l.commit(fixture::put_command("second", value));
@@ -144,7 +144,7 @@ TEST(early_answer, the_size_limit_counts_the_puts_that_are_not_applied_yet) {
 }
 
 TEST(early_answer, an_entry_without_a_caller_is_applied_at_once) {
-  leader l;
+  leading_replica l;
   l.commit(fixture::put_command("k", "1"), {});
   EXPECT_EQ(l.stored("k").value(), "1");
 }
