@@ -99,6 +99,12 @@ json field_of(const json& object, const char* key) {
   return object.is_object() ? object.value(key, json{}) : json{};
 }
 
+/// Returns the data of a `guest-file-read` response, or an empty string if it is invalid.
+std::string text_read_in(const json& response) {
+  const auto data = field_of(response, "buf-b64");
+  return base64_decode(data.is_string() ? data.get<std::string>() : "").value_or("");
+}
+
 /// Returns the first required command that the `guest-info` response does not list as enabled, or
 /// an empty string.
 std::string forbidden_command(const std::string& info) {
@@ -298,7 +304,7 @@ class tool_request final : public identity_step::step_impl {
         if (open_files.size() == 2) stage_ = stage::writing;
         return;
       case stage::checking:
-        if (field_of(parsed, "buf-b64") != "") return on_tool_absent();
+        if (!text_read_in(parsed).empty()) return on_tool_absent();
         stage_ = stage::writing;
         return;
       case stage::writing:
@@ -310,13 +316,12 @@ class tool_request final : public identity_step::step_impl {
         delivered_ms_ = now_ms;
         return pause(now_ms);
       case stage::reading: {
-        const auto data = field_of(parsed, "buf-b64");
-        const auto text = base64_decode(data.is_string() ? data.get<std::string>() : "");
-        const bool is_empty = !text || text->empty();
+        const auto text = text_read_in(parsed);
+        const bool is_empty = text.empty();
         is_unanswered_ =
             is_empty && !renews() && now_ms >= delivered_ms_ + identity_step::release_answer_ms;
         if (is_empty) return is_unanswered_ ? fail_step("no answer") : pause(now_ms);
-        return *text == clone_tool::done ? succeed() : fail_step(*text);
+        return text == clone_tool::done ? succeed() : fail_step(text);
       }
     }
   }
