@@ -384,6 +384,9 @@ void result_schemas::add_assembled_results() {
       {"description", "the task, with no_wait; in a dry run, the task that would start"},
       {"anyOf", json::array({object_with({{"task", integer()}, {"text", text}}, 2),
                              schema_named("TaskList")})}};
+  // The result of a task with several steps has the task's ID.
+  for (const auto* result : {"EachVm", "Members", "NodeList", "PowerOff", "RebalancePlan"})
+    members_at(named_[result])["task"] = integer();
   named_["SignIn"] = object_with({{"url", text}}, 1);
   named_["Done"] = object_with({{"text", text}}, 0);
   named_["Done"]["additionalProperties"] = false;
