@@ -148,18 +148,36 @@ func (s *server) answerGets() {
 	})
 }
 
+// isAlone returns whether only one client is connected, so that there is nothing to gather.
+func (s *store) isAlone() bool {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	return len(s.connections) == 1
+}
+
 // serve reads from a connection, which sends requests of one kind at a time.
 func (s *server) serve(c *connection, id uint32) {
 	s.mutex.Lock()
 	s.connections[id] = c
 	s.mutex.Unlock()
+	var answers []byte
 	receive(c, func(batch []byte) bool {
 		switch message(batch).kind() {
 		case put:
 			forEach(batch, func(m message) { m.setConnection(id) })
-			s.puts <- request{c, slices.Clone(batch)}
+			if s.isAlone() {
+				s.raft.Apply(slices.Clone(batch), 0)
+			} else {
+				s.puts <- request{c, slices.Clone(batch)}
+			}
 		case get:
-			s.gets <- request{c, slices.Clone(batch)}
+			if s.isAlone() {
+				check(s.raft.VerifyLeader().Error())
+				answers = s.get(answers[:0], batch)
+				c.Write(answers)
+			} else {
+				s.gets <- request{c, slices.Clone(batch)}
+			}
 		case isLeader:
 			var yes []byte
 			if s.raft.Barrier(time.Second).Error() == nil {
