@@ -259,7 +259,8 @@ class random_log {
 
   /// Puts stay without a caller, as routers leave them.
   static pb::Command attributed(const machine& sm, const pb::Command& c) {
-    const bool needs_caller = sm.inventory()->level >= callers_level && !c.has_kv_put();
+    const bool needs_caller =
+        sm.inventory()->level >= callers_level && !c.has_kv_put() && !c.has_kv_puts();
     return needs_caller ? principal::of_node(node_id{99}).signs(c) : c;
   }
 

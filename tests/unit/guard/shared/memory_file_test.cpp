@@ -106,7 +106,7 @@ TEST_F(saved_memory, the_header_has_the_released_json_keys) {
   std::uint32_t length = 0;
   std::memcpy(&length, &bytes.at(8), sizeof length);
   auto expected = nlohmann::json::parse(R"({
-    "qemu": "7.2.15", "placed": 7, "stream_bytes": 1,
+    "qemu": "7.2.15", "placed": 7, "stream_bytes": 1, "tool_files": [],
     "disks": [{"path": "/vms/1/data", "bytes": 2, "written_ns": 3}]})");
   expected["machine"] = encode(header.machine);
   expected["stream_crc"] = memory_file::open(path_).value().header.stream_crc;

@@ -141,7 +141,7 @@ void expect_inventory_adds_up(const machine& sm, const std::string& where) {
   }
   pb::Query detached;
   detached.mutable_disk_list();
-  const auto disks = sm.answer(detached);
+  const auto disks = sm.answer(testing::with_caller(sm, detached));
   for (const auto& disk : disks.disks().items())
     for (const auto& copy : disk.disk().copies())
       allocated[node_id{copy.node()}].disk_bytes += disk.disk().bytes();

@@ -153,7 +153,7 @@ TEST_F(locked, each_command_is_allowed_for_exactly_the_roles_in_its_levels_table
   // The authenticator checks the key-value commands. Those about tokens have tests of their own.
   using c = pb::Command;
   std::set<int> tried{c::kKvPut, c::kKvCas, c::kKvDelete, c::kTokenRevoke, c::kTokenRevokeExcept};
-  tried.insert({c::kWebSessionOpen, c::kWebSessionEnd});
+  tried.insert({c::kKvPuts, c::kWebSessionOpen, c::kWebSessionEnd});
   const auto check = [&](const std::vector<permission_case>& rows) {
     const auto before = f.sm.view().encode({});
     for (const auto& row : rows) {

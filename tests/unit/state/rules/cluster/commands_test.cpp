@@ -32,7 +32,7 @@ const std::vector<int> of_level_3{116, 117, 118, 119, 174, 175, 176, 177, 178, 1
                                   183, 184, 185, 205, 206, 207, 208, 215, 216, 217, 218};
 const std::vector<int> of_level_4{241, 242, 243, 244, 245, 246, 247, 248, 249};
 const std::vector<int> of_level_5{250, 251, 260, 261};
-const std::vector<int> of_level_6{280, 281, 282, 290, 291, 292, 293, 294, 295, 296};
+const std::vector<int> of_level_6{13, 280, 281, 282, 290, 291, 292, 293, 294, 295, 296};
 
 TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
@@ -57,6 +57,7 @@ TEST(commands, each_has_a_rule_with_the_feature_level_that_introduced_it) {
 /// One sample of each command that needs free space in the state. Each succeeds if there is space.
 constexpr std::array storing{
     R"(kv_put { key: "new" })",
+    R"(kv_puts { puts { key: "newer" } })",
     R"(kv_cas { key: "old" expected: "" value: "more" })",
     R"(vm_create { spec { name: "new" } })",
     R"(vm_set { name: "old" spec { labels { key: "a" value: "b" } } })",
