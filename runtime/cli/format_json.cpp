@@ -37,7 +37,9 @@ json error_json(const error& e, const invocation* inv) {
            {"message", e.message.empty() ? std::string(to_string(e.code)) : e.message}};
   if (!e.hint.empty()) out["hint"] = hint_of(e, inv);
   if (!e.details.flag.empty()) out["flag"] = e.details.flag;
-  if (!e.details.names.empty()) out["names"] = e.details.names;
+  constexpr std::size_t name_max_bytes = 255;  // a longer text is bad input, and names no object
+  for (const auto& name : e.details.names)
+    if (name.size() <= name_max_bytes) out["names"].push_back(name);
   if (e.code == errc::overloaded || e.retry_after_ms != 0) out["retry_after_ms"] = e.retry_after_ms;
   return out;
 }

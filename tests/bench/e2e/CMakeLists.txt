@@ -16,6 +16,7 @@ if(GRPC_CPP_LIBRARY AND GRPC_CPP_PLUGIN)
   target_link_libraries(etcd_kv_proto PUBLIC protobuf::libprotobuf ${GRPC_CPP_LIBRARY} grpc gpr absl_synchronization)
   add_executable(etcd_load etcd_load.cpp ${CMAKE_SOURCE_DIR}/apps/cli/histogram.cpp)
   target_link_libraries(etcd_load PRIVATE etcd_kv_proto nlohmann_json::nlohmann_json)
+  target_compile_options(etcd_load PRIVATE -Wno-cpp)  # Debian's Abseil includes <ciso646>
   set(etcd_load $<TARGET_FILE:etcd_load>)
 endif()
 
