@@ -135,11 +135,15 @@ void node_state::apply(committed& batch) {
   apply_timer_ = loop_->after(answered_wait_ns, [this] { apply_answered(); });
 }
 
-void node_state::apply_answered() {
+// The loop's hook and timer call this too, where CAF's exception handler does not apply.
+void node_state::apply_answered() try {
   if (!replica_.last_answered()) return;
   const auto started = net::monotonic_ns();
   replica_.apply_answered();
   metrics_.apply_duration.observe(net::monotonic_ns() - started);
+} catch (...) {
+  auto thrown = std::current_exception();
+  (void)must_not_throw("node-state")(thrown);
 }
 
 // The transport's hook has run, so the answers and the next append are on their way. If the log has

@@ -89,10 +89,12 @@ class FaultPoints(Case):
         else:
             self.fail("the node must be hung")
         self.assertGreater(done, 0)
-        # Another process can still map the status page. The hung entry is committed but not applied.
+        # Another process can still map the status page. The hung entry is committed but not applied, and a put is
+        # answered before it is applied.
         with StatusPage(node) as page:
             seen = page.read()
-            self.assertEqual((page.flags[0], seen.role, seen.keys), (1, "leader", done))
+            self.assertEqual((page.flags[0], seen.role), (1, "leader"))
+            self.assertIn(seen.keys, (done - 1, done))
             self.assertEqual(seen.commit, seen.applied + 1)
         # The metrics server has its own thread and reports the same values.
         status, text = fetch(node.metrics, "/metrics")
