@@ -94,7 +94,8 @@ class Install(unittest.TestCase):
                 hints = str(ROOT).encode() + rb"[\w/.]*"
                 if not file.is_relative_to(self.prefix / "share/doc/blixard/manual"):  # which also describes the source
                     hints += rb"|(?<!\./)\bscripts/\w+|[\w/]{4,}\.md\b"
-                named = re.findall(hints, file.read_bytes())
+                # `blixard texts` writes pages of the manual, which link to its other pages.
+                named = re.findall(hints, re.sub(rb"\]\((\.\./[a-z-]+/)?[a-z-]+\.md", b"", file.read_bytes()))
                 self.assertEqual(named, [], file)
 
     def test_the_unit_starts_this_program(self):
