@@ -306,6 +306,7 @@ class EveryOperation(Case):
         ok("cluster/status")
         ok("cluster/plan", fail="2")
         ok("cluster/set", max_migrations=3)
+        ok("cluster/confirm-clock")
         self.assertTrue(self.download("cluster/backup"))
         ok("task/cancel", id=self.soon("cluster/maintain", no_wait=True)["task"])
         self.soon("cluster/power-off")
