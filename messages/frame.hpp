@@ -35,7 +35,7 @@ enum class frame_kind : std::uint8_t {
   /// pb::RaftMessage. Votes, heartbeats and acks have critical priority, appends high, snapshots
   /// low.
   raft = 2,
-  command = 3,  // pb::Command that needs no planning; proposed verbatim
+  command = 3,  // pb::Command that needs no planning
   planned = 4,  // pb::Command that the leader's planner completes before proposing it (`vm create`)
   query = 5,    // pb::Query: linearizable, evaluated at the leader after ReadIndex
   local = 6,    // pb::Query answered by node `target` (0: the receiving node)

@@ -7,10 +7,10 @@
 //   reads     ──► evaluated now, or once the state reaches their index
 //
 // Plain puts that cannot fail are answered as soon as they are committed, because their versions
-// are known by then. They are applied later, so that the clients' next puts are being
-// synced meanwhile. Nothing can observe the delay: they are applied before any other entry, and
-// before a read that needs them. The owner calls apply_answered() before it uses the keys in any
-// other way, and otherwise soon.
+// are known by then. They are applied later, while the clients' next puts are being synced. No
+// request can miss them: they are applied before any other entry, and before a read that needs
+// them. Only the published counts of applied entries and keys lag. The owner calls apply_answered()
+// before it uses the keys in any other way, and otherwise soon.
 #pragma once
 
 #include <cstdint>
