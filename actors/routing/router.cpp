@@ -640,10 +640,16 @@ void router::expire() {
 void router::tick() {
   ++ticks_;
   const auto t = now();
+  // A removed node will not hear of another leader, and exits before the wait would end.
+  const bool is_removed = removed_.contains(info_.self);
   std::erase_if(held_, [&](const held& h) {
-    if (h.until_ns > t) return false;
+    const bool is_in_vain = is_removed && h.from.where != origin::kind::peer;
+    if (h.until_ns > t && !is_in_vain) return false;
     give_back(routing::inbound_use::held, h.charged);
-    refuse(h.from, no_leader(h.frame->header().kind));
+    refuse(h.from, is_in_vain
+                       ? make_error(errc::unavailable, "this node was removed from the cluster",
+                                    "ask another node")
+                       : no_leader(h.frame->header().kind));
     return true;
   });
   // A delayed not_leader answer may have cleared leader_ for a node that is the leader again.

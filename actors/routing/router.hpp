@@ -266,7 +266,7 @@ class router final : public hosted<router_actor::base> {
   std::deque<held> held_;                                    // sorted by `sequence`
   bool can_release_held_ = false;  // some held requests can be sent once the leader is reachable
   std::unordered_map<node_id, std::string> members_;
-  std::unordered_set<node_id> removed_;  // entries of members_ that have been removed
+  std::unordered_set<node_id> removed_;  // removed nodes: of members_, or this one
   /// the connection on which each peer last sent frames
   std::unordered_map<node_id, connection_id> last_connection_;
   routing::peer_keys keys_;

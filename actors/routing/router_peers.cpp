@@ -38,11 +38,11 @@ void router::set_members(const members_changed& change) {
   std::unordered_map<node_id, std::string> next;
   if (change.all) removed_.clear();
   for (const auto& m : change.members) {
-    if (m.id == info_.self) continue;
     if (m.removed)
       removed_.insert(m.id);
     else
       removed_.erase(m.id);
+    if (m.id == info_.self) continue;
     next.emplace(m.id, m.address);
     if (io_ == nullptr) continue;
     if (const auto where = net::address::parse(m.address)) io_->set_peer(m.id, *where);

@@ -118,6 +118,17 @@ TEST(router, a_stopping_node_refuses_new_requests) {
   EXPECT_TRUE(r.seen.proposals_batches.empty());
 }
 
+TEST(router, a_removed_node_does_not_let_requests_wait_for_a_leader) {
+  routed r;
+  r.ask(kv_put("a", request_id{5}));
+  r.tick(1);
+  ASSERT_TRUE(r.got.empty());
+  caf::anon_send(r.to.router, members_changed{{{r.info.self, "127.0.0.1:1", true}}});
+  r.tick(1);
+  ASSERT_EQ(r.got.size(), 1u);
+  EXPECT_EQ(answer_in(r.got.front().frame).error(), static_cast<std::uint32_t>(errc::unavailable));
+}
+
 TEST(router, held_requests_over_the_limit_are_refused_as_overloaded) {
   routed r;
   for (std::uint64_t i = 0; i < router::held_max + 3; ++i) r.ask(kv_put("a", request_id{i + 1}));
