@@ -66,8 +66,9 @@ class Threads(Case):
                    lambda: "cannot start a thread for blixard-fence" in self.nodes.ok("vm", "show", "new")["reason"])
         for i in range(20):
             self.nodes.ok("kv", "put", "key", str(i))
-        problem, = eventually("the snapshot of the state waits for a thread", self.stuck)
-        self.assertIn("blixard-state of node 1 cannot start", problem["text"])
+        # The snapshot of the state waits for a thread. A node reports one worker, and others may wait too.
+        problem, = eventually("a worker waits for a thread", self.stuck)
+        self.assertRegex(problem["text"], r"the worker blixard-\w+ of node 1 cannot start, because .* no free thread")
         self.assertEqual(fetch(node.metrics, "/livez")[0], 200)
         self.assertTrue(is_alive(pid))
         snapshots = set((node.data / "snap").iterdir())
