@@ -91,7 +91,7 @@ class TaskRun:
         return self
 
     def check_end(self, may_end):
-        assert self.end["state"] in ("done", may_end), f"the task has not survived: {self.end}"
+        assert self.end["state"] in ("done", may_end), f"the task has not survived: {self.end['error']}"
         assert not self.steps_in("pending", "running"), f"a finished task has open steps: {self.end}"
         assert not any(vm["task"] for vm in self.read("vm", "list")["vms"]), f"a VM is still locked: {self.end}"
         is_problem = any(problem["kind"] == "task.failed" for problem in self.read("problem", "list")["problems"])
