@@ -135,29 +135,26 @@ mend_fn damage_monitor::mender_for(const std::string& disk) {
   };
 }
 
-/// If the right checksum is known, a replica that is out of date is as good a source as any.
 bool damage_monitor::fetch(const pb::Disk& disk, const damaged_block& wanted) {
   std::unique_lock lock{mutex_};
   const auto who = who_;
   const auto address_of = address_of_;
   lock.unlock();
-  const auto rules = replication::decision_of(disk, 0, {});
+  auto rules = replication::decision_of(disk, 0, {});
+  rules.open = !wanted.is_idle;
+  for (auto& c : rules.replicas) c.address = address_of(c.node);
   const auto range = wanted.found.range;
   const replication::repair fix{.intact = wanted.found.stored.required()};
-  return std::ranges::any_of(rules.replicas, [&](const replication::replica& c) {
-    const bool is_current = wanted.is_idle && c.state == replication::replica_state::in_sync &&
-                            !is_recorded_as_damaged(rules, {0, range}, c.node);
-    const auto address = address_of(c.node);
-    if (c.node == self_ || address.empty() || (fix.intact == 0 && !is_current)) return false;
+  return std::ranges::any_of(idle_suppliers(rules, self_, {0, range}, fix), [&](const auto& c) {
     idle_link to{who, worker_.stop_flag()};
-    const auto got = to.open(c.node, address, 0).and_then([&] {
+    const auto got = to.open(c.node, c.address, 0).and_then([&] {
       return to.call(
           {.what = verb::peek, .offset = range * range_bytes, .length = wanted.into.size()},
           slice::copy_of(disk.id()));
     });
     if (!got || got->body.size() != wanted.into.size() ||
         !fix.accepts(block_sum_of(got->body.bytes())) ||
-        (fix.intact == 0 && got->head.offset < c.stamp))
+        !proves({got->head.offset, replication::stamp::condition::complete}, c))
       return false;
     std::ranges::copy(got->body.bytes(), wanted.into.begin());
     return true;
@@ -185,11 +182,7 @@ void damage_monitor::add_damage(const pb::Disk& disk, const std::string& file,
       continue;
     }
     if (may_be_repaired && now != replication::unreadable_sum && now != block.salvaged) continue;
-    auto& one = *to.add_damage();
-    one.set_block(range);
-    one.set_first(block.found.sum);
-    one.set_second(block.found.stored.required());
-    one.set_damaged(self_.value());
+    write_difference(block.found.as_damage_of(self_, {0, range}), *to.add_damage());
   }
 }
 

@@ -27,8 +27,7 @@ std::string text_of(std::span<const std::byte> body) {
 /// It could be zeroes too, so this is only for a replica that has no usable content to lose.
 bool may_skip_reads(const replication::action& a, const replication::decision& decided) {
   using condition = replication::stamp::condition;
-  return a.what == replication::action::kind::compare && decided.differences.empty() &&
-         !decided.has_more_differences &&
+  return a.what == replication::action::kind::compare && !decided.has_differences() &&
          (a.mark.status == condition::none || a.mark.status == condition::inconsistent);
 }
 

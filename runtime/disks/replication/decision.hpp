@@ -3,6 +3,7 @@
 // and pb::CopiesChange, without depending on Protobuf.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -109,6 +110,13 @@ struct decision {
   bool is_scheduled = false;  // this and the next two: as in pb::Verifying
   bool may_be_alone = false;
   node_id chosen = {};
+
+  [[nodiscard]] bool has_differences() const noexcept {
+    return !differences.empty() || has_more_differences;
+  }
+  [[nodiscard]] bool lists_difference_in(block_id block) const noexcept {
+    return std::ranges::contains(differences, block, &difference::id);
+  }
   friend bool operator==(const decision&, const decision&) = default;
 };
 

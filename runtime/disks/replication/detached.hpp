@@ -59,9 +59,7 @@ struct idle_progress {
   if (local.status == stamp::condition::inconsistent)
     return "the local disk is only partly resynchronised";
   if (local.status == stamp::condition::shortened) return "the local disk has lost its end";
-  // A file that was restored from a backup is treated like one without a stamp.
-  const bool is_older = local.status != stamp::condition::complete || local.generation < at_least;
-  return at_least != 0 && is_older ? "the local disk is older than expected" : nullptr;
+  return proves(local, {.stamp = at_least}) ? nullptr : "the local disk is older than expected";
 }
 
 }  // namespace blixard::replication

@@ -63,15 +63,6 @@ decision request_of(const pb::Verifying& wanted) {
           .chosen = node_id{wanted.chosen()}};
 }
 
-void write_difference(const difference& from, pb::Difference& to) {
-  to.set_disk(from.disk);
-  to.set_block(from.block);
-  to.set_first(from.first);
-  to.set_second(from.second);
-  to.set_damaged(from.damaged.value());
-  to.set_is_outvoted(from.is_outvoted);
-}
-
 void write_judged(const judged_blocks& from, pb::Judged& to) {
   to.set_by_majority(from.by_majority);
   to.set_by_default(from.by_default);
@@ -124,6 +115,15 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
       one.address = address->second;
   }
   return d;
+}
+
+void write_difference(const difference& from, pb::Difference& to) {
+  to.set_disk(from.disk);
+  to.set_block(from.block);
+  to.set_first(from.first);
+  to.set_second(from.second);
+  to.set_damaged(from.damaged.value());
+  to.set_is_outvoted(from.is_outvoted);
 }
 
 pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self) {

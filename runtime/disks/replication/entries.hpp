@@ -10,6 +10,7 @@
 
 namespace blixard::pb {
 class CopiesChange;
+class Difference;
 class Disk;
 class Disk_Copy;
 class Verifying;
@@ -29,6 +30,7 @@ using node_addresses = std::map<node_id, std::string>;
 [[nodiscard]] decision decision_of(const pb::Disk& disk, std::uint32_t index,
                                    const pb::Verifying& wanted);
 
+void write_difference(const difference& from, pb::Difference& to);
 /// Returns the command to propose for `w`.
 [[nodiscard]] pb::CopiesChange change_of(const proposal& w, vm_id vm, node_id self);
 /// Returns the value for pb::MoveProgress.failed.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <utility>
 
 #include "runtime/base/faults/injected_replication_bugs.hpp"
 
@@ -102,6 +103,33 @@ bool may_repair(repair fix, expectation stored, block_sum has, block_sum gets) n
   return stored.required() == gets || (stored.required() == 0 && fix.intact == 0);
 }
 
+std::optional<repair> repair_for(const anomaly& found) noexcept {
+  if (!found.is_damage()) return {};
+  if (found.sum != unreadable_sum && injected(replication_bug::copies_unchecked)) return {};
+  return repair{found.sum, found.stored.required()};
+}
+
+std::optional<repair> repair_for(const difference& recorded) noexcept {
+  if (!recorded.is_proven()) return {};
+  return repair{recorded.first, recorded.second, true};
+}
+
+bool may_supply(repair fix, candidate from) noexcept {
+  const bool is_current = from.has_all_writes || injected(replication_bug::repairs_from_stale);
+  return fix.intact != 0 || (is_current && !from.has_known_damage);
+}
+
+std::vector<replica> idle_suppliers(const decision& d, node_id self, block_id block, repair fix) {
+  std::vector<replica> out;
+  for (auto c : d.replicas) {
+    const candidate from{.has_all_writes = c.state == replica_state::in_sync && !d.open,
+                         .has_known_damage = is_recorded_as_damaged(d, block, c.node)};
+    if (fix.intact != 0) c.stamp = 0;
+    if (c.node != self && !c.address.empty() && may_supply(fix, from)) out.push_back(std::move(c));
+  }
+  return out;
+}
+
 verdict judge(const block_versions& seen, const decision& d) {
   if (!d.uses_checksums) return {};
   const auto recorded = verdicts_for(seen.block, d);
@@ -143,6 +171,33 @@ treatment treatment_of(const decision& d, const difference& seen, expectation st
     out = std::max(out, is_unchanged ? treatment::leave : treatment::save);
   }
   return out;
+}
+
+bool may_be_only_good_version(const decision& d, block_id block, bool is_source_damaged,
+                              bool is_overruled) noexcept {
+  if (injected(replication_bug::differences_forgotten)) return false;
+  return is_source_damaged || d.lists_difference_in(block) ||
+         (d.has_more_differences && !is_overruled);
+}
+
+std::optional<repair> source_flaws::add(const anomaly& found, block_id block) {
+  has_doubts = has_doubts || found.is_doubt();
+  const auto fix = repair_for(found);
+  if (!fix || damage.contains(found.range)) return {};
+  if (damage.size() == differences_max) {
+    has_more = true;
+    return {};
+  }
+  damage[found.range] = found.as_damage_of({}, block);
+  return fix;
+}
+
+void source_flaws::report(node_id source, node_id target, proposal& to) const {
+  for (const auto& [range, one] : damage)
+    for (const auto node : {source, target}) to.differences.emplace_back(one).damaged = node;
+  to.rewritten = repaired;
+  to.has_more_damage = has_more;
+  to.has_doubts = has_doubts;
 }
 
 bool is_recorded_as_damaged(const decision& d, block_id block, node_id node) noexcept {

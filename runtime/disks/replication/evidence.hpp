@@ -7,6 +7,8 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -63,6 +65,10 @@ struct anomaly {
     return sum == unreadable_sum || stored.required() != 0;
   }
   [[nodiscard]] bool is_doubt() const noexcept { return !is_damage() && !stored.is_written; }
+  /// Returns what the cluster is to record about a replica that has this damage.
+  [[nodiscard]] difference as_damage_of(node_id node, block_id block) const noexcept {
+    return {block.disk, block.index, sum, stored.required(), node};
+  }
 };
 
 /// Returns the stored checksum that the range does not have, if it is among the anomalies.
@@ -72,6 +78,25 @@ struct anomaly {
 /// Returns true if a block with the checksum `has` may be overwritten with one that has `gets`.
 [[nodiscard]] bool may_repair(repair fix, expectation stored, block_sum has,
                               block_sum gets) noexcept;
+
+/// These return the repair that a copy's source needs, if any, by what it has read or by a record.
+[[nodiscard]] std::optional<repair> repair_for(const anomaly& found) noexcept;
+[[nodiscard]] std::optional<repair> repair_for(const difference& recorded) noexcept;
+
+/// What is known about another replica's version of a block.
+struct candidate {
+  bool has_all_writes = false;  // that were acknowledged
+  bool has_known_damage = false;
+};
+
+/// Returns true if a repair or a read may take the block from that replica. If the right checksum
+/// is known, a replica that is out of date is as good a source as any.
+[[nodiscard]] bool may_supply(repair fix, candidate from) noexcept;
+
+/// Returns the reachable replicas that may supply a block of an idle disk. The file of each must
+/// also prove the stamp that is returned with it, which is 0 if any file will do.
+[[nodiscard]] std::vector<replica> idle_suppliers(const decision& d, node_id self, block_id block,
+                                                  repair fix);
 
 /// What the in-sync replicas have in one block at one instant.
 struct block_versions {
@@ -83,6 +108,11 @@ struct block_versions {
   block_id block;
   std::vector<version> all;  // the local one first
   block_sum doubted = 0;     // a stored checksum that is not certain, and that the local one lacks
+
+  /// Takes the stored checksum that the local version lacks.
+  void expect(expectation stored) {
+    (stored.is_certain ? all.front().required : doubted) = stored.sum;
+  }
 };
 
 struct verdict {
@@ -112,6 +142,30 @@ enum class treatment : std::uint8_t { overwrite, save, leave };
 /// target lacks no acknowledged write to the block.
 [[nodiscard]] treatment treatment_of(const decision& d, const difference& seen, expectation stored,
                                      bool has_all_writes) noexcept;
+
+/// Returns true if the target's version of a block may be the only good one, whatever a comparison
+/// has shown, so that a copy must save it. `is_overruled` says that a repair has listed all the
+/// blocks in which the target differs.
+[[nodiscard]] bool may_be_only_good_version(const decision& d, block_id block,
+                                            bool is_source_damaged, bool is_overruled) noexcept;
+
+/// What a copy has found in its source.
+struct source_flaws {
+  std::map<std::uint64_t, difference> damage;  // by anomaly::range; not repaired
+  std::uint64_t repaired = 0;
+  bool has_more = false;  // than differences_max
+  bool has_doubts = false;
+
+  /// Returns the block's repair if this has added it to `damage`.
+  std::optional<repair> add(const anomaly& found, block_id block);
+  /// Damage without a good version is copied as it is. But a complete replica is worth more than
+  /// the copy of a drive that fails everywhere.
+  [[nodiscard]] bool allows_copy(bool is_target_complete) const noexcept {
+    return !has_more || !is_target_complete;
+  }
+  /// Reports the damage for both replicas, because the target has been sent it.
+  void report(node_id source, node_id target, proposal& to) const;
+};
 
 /// Returns true if the cluster has recorded damage in that replica's block.
 [[nodiscard]] bool is_recorded_as_damaged(const decision& d, block_id block, node_id node) noexcept;

@@ -1,9 +1,7 @@
 // See idle_work.hpp.
 #include <algorithm>
 
-#include "runtime/base/faults/injected_replication_bugs.hpp"
 #include "runtime/disks/replication/idle_work.hpp"
-#include "runtime/disks/replication/peer.hpp"
 
 namespace blixard::replication {
 namespace {
@@ -35,7 +33,9 @@ class idle_copy {
       done = files_.send_marks(task_.to)
                  .and_then([this] { return files_.send_checksums(task_.to); })
                  .and_then([&] { return files_.write_stamp(task_.to, *own); });
-    return done.map([this] { return found_; });
+    proposal found;
+    flaws_.report(files_.self(), task_.to, found);
+    return done.map([&found] { return found; });
   }
 
  private:
@@ -50,8 +50,7 @@ class idle_copy {
   /// target's version may have to be kept.
   result pass_over(range_run run) {
     constexpr std::uint32_t short_ranges = 4;
-    if (run.count > short_ranges || task_.only_reads || !task_.rules.differences.empty() ||
-        task_.rules.has_more_differences)
+    if (run.count > short_ranges || task_.only_reads || task_.rules.has_differences())
       return pass_over(run.first, run.end());
     const auto sums = files_.read(run, {});
     if (!sums || !sums->anomalies.empty()) return pass_over(run.first, run.end());
@@ -80,66 +79,49 @@ class idle_copy {
   }
 
   /// Returns true if a block has changed.
-  bool repair_source(range_run batch, idle_files::checksums& sums) {
-    if (injected(replication_bug::copies_unchecked))
-      std::erase_if(sums.anomalies, [](const anomaly& a) { return a.sum != unreadable_sum; });
-    const auto before = found_.rewritten;
+  bool repair_source(range_run batch, const idle_files::checksums& sums) {
+    const auto before = flaws_.repaired;
     for (const auto& one : sums.anomalies)
-      if (one.is_damage()) repair_block(one.range, {one.sum, one.stored.required()});
+      if (const auto fix = repair_for(one)) repair_block({task_.index, one.range}, *fix);
     for (const auto& d : task_.rules.differences)
-      if (d.is_proven() && d.block - batch.first < batch.count &&
-          sums.of[0][d.block - batch.first] == d.first)
-        repair_block(d.block, {d.first, d.second, true});
-    return found_.rewritten != before;
+      if (const auto fix = repair_for(d); fix && d.block - batch.first < batch.count &&
+                                          sums.of[0][d.block - batch.first] == d.first)
+        repair_block(d.id(), *fix);
+    return flaws_.repaired != before;
   }
 
-  /// If the right checksum is known, a replica that is out of date is as good a source as any.
-  void repair_block(std::uint64_t range, repair fix) {
-    const block_id block{task_.index, range};
-    for (const auto& c : task_.rules.replicas) {
-      const bool is_current = c.state == replica_state::in_sync && !task_.rules.open &&
-                              !is_recorded_as_damaged(task_.rules, block, c.node);
-      if (c.node == files_.self() || c.address.empty() || (fix.intact == 0 && !is_current))
-        continue;
-      const auto mark = files_.open(c.node);
-      if (!mark || (fix.intact == 0 && !proves(*mark, c)) ||
-          files_.repair({block, c.node, files_.self(), fix}) != true)
-        continue;
-      ++found_.rewritten;
-      return;
-    }
+  void repair_block(block_id block, repair fix) {
+    for (const auto& c : idle_suppliers(task_.rules, files_.self(), block, fix))
+      if (const auto mark = files_.open(c.node);
+          mark && proves(*mark, c) && files_.repair({block, c.node, files_.self(), fix}) == true) {
+        ++flaws_.repaired;
+        return;
+      }
   }
 
-  /// As in relay::may_copy_despite_flaws().
+  /// The target is complete only while the task just reads (idle_replicas.cpp).
   result note_flaws(std::span<const anomaly> all) {
     for (const auto& one : all) {
       has_unreadable_ = has_unreadable_ || one.sum == unreadable_sum;
-      found_.has_doubts = found_.has_doubts || one.is_doubt();
-      if (!one.is_damage()) continue;
-      if (found_.differences.size() == 2 * differences_max)
-        found_.has_more_damage = true;
-      else
-        for (const auto node : {files_.self(), task_.to})
-          found_.differences.push_back(
-              {task_.index, one.range, one.sum, one.stored.required(), node});
+      flaws_.add(one, {task_.index, one.range});
     }
-    if (found_.has_more_damage && task_.only_reads)
-      return tl::unexpected(make_error(errc::internal, source_is_damaged));
-    return {};
+    if (flaws_.allows_copy(task_.only_reads)) return {};
+    return tl::unexpected(make_error(errc::internal, source_is_damaged));
   }
 
   result copy(const difference& seen, const idle_files::checksums& sums) {
     if (seen.first == seen.second && seen.first != unreadable_sum) return {};
     const auto stored = expectation_of(sums.anomalies, seen.block);
     auto how = treatment_of(task_.rules, seen, stored, false);
-    if (task_.rules.has_more_differences) how = std::max(how, treatment::save);
+    if (may_be_only_good_version(task_.rules, seen.id(), false, false))
+      how = std::max(how, treatment::save);
     if (is_target_new_ && how == treatment::save) how = treatment::overwrite;
     return how == treatment::leave ? result{} : files_.copy(task_.to, seen.block, how);
   }
 
   idle_files& files_;
   const idle_task& task_;
-  proposal found_;
+  source_flaws flaws_;
   bool is_target_new_ = false;
   bool has_unreadable_ = false;
 };

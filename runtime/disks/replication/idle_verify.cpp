@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "runtime/disks/replication/idle_work.hpp"
-#include "runtime/disks/replication/peer.hpp"
 
 namespace blixard::replication {
 namespace {
@@ -74,9 +73,8 @@ class idle_scan {
       const auto differs = [&](const auto& all) { return all[i] != agreed[i]; };
       if (std::ranges::any_of(sums->of, differs)) agreed[i] = 0;
       if (agreed[i] != 0 && stored.required() == 0) continue;
-      block_versions seen{{task_.index, r.first + i},
-                          {{files_.self(), sums->of[0][i], stored.required()}},
-                          stored.is_certain ? 0 : stored.sum};
+      block_versions seen{{task_.index, r.first + i}, {{files_.self(), sums->of[0][i]}}};
+      seen.expect(stored);
       for (std::size_t n = 0; n < others_.size(); ++n)
         seen.all.push_back({others_[n], sums->of[n + 1][i]});
       if (auto done = settle(seen); !done) return tl::unexpected(done.error());
@@ -94,8 +92,7 @@ class idle_scan {
     }
     const auto is_flawed = [](const auto& v) { return !expectation{v.required}.is_met_by(v.sum); };
     if (std::ranges::any_of(unsettled_, [range](auto r) { return range - r.first < r.count; }) &&
-        std::ranges::none_of(seen.all, is_flawed) &&
-        std::ranges::count(task_.rules.differences, seen.block, &difference::id) == 0) {
+        std::ranges::none_of(seen.all, is_flawed) && !task_.rules.lists_difference_in(seen.block)) {
       found_.add_unsettled(seen);
       return {};
     }

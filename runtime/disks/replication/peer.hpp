@@ -8,7 +8,6 @@
 
 #include <cstdint>
 #include <deque>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,13 +18,6 @@
 #include "runtime/disks/replication/relay.hpp"
 
 namespace blixard::replication {
-
-/// Returns true if a replica's stamp is at least as new as the cluster's record of it. A recorded
-/// stamp of 0 accepts any file.
-[[nodiscard]] inline bool proves(const stamp& reported, const replica& known) noexcept {
-  return known.stamp == 0 ||
-         (reported.status == stamp::condition::complete && reported.generation >= known.stamp);
-}
 
 /// Returns the stamp::basis of a remote replica whose writer has applied decision `generation`.
 [[nodiscard]] constexpr std::uint64_t basis_of(std::uint64_t generation) noexcept {
@@ -83,12 +75,8 @@ struct late_op {
 };
 
 /// What a resynchronisation has found in the local replica.
-struct source_flaws {
-  std::map<std::uint64_t, anomaly> damage;  // by range; not repaired
-  std::vector<std::uint64_t> postponed;     // those that become dirty if their repair fails
-  std::uint64_t repaired = 0;
-  bool has_more = false;
-  bool has_doubts = false;
+struct resync_flaws : source_flaws {
+  std::vector<std::uint64_t> postponed;  // the damage that becomes dirty if its repair fails
 };
 
 /// The flushes on one connection to a synchronous replica. Each is named by the last write that was
@@ -138,7 +126,7 @@ struct peer {
   bool is_overruled = false;  // the user's repair overwrites it
   /// It has replaced an unreadable local block, which the cluster must know before a vote.
   bool is_unreported_source = false;
-  source_flaws flaws;
+  resync_flaws flaws;
   /// The next part of the stored checksums that it is to get, if any.
   std::optional<std::uint64_t> checksums_part;
 

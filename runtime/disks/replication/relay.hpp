@@ -81,6 +81,13 @@ struct stamp {
   friend bool operator==(const stamp&, const stamp&) = default;
 };
 
+/// Returns true if a replica's stamp is at least as new as the cluster's record of it. A recorded
+/// stamp of 0 accepts any file.
+[[nodiscard]] inline bool proves(const stamp& reported, const replica& known) noexcept {
+  return known.stamp == 0 ||
+         (reported.status == stamp::condition::complete && reported.generation >= known.stamp);
+}
+
 /// An action for the relay's owner to perform. Actions must be performed in order.
 struct action {
   enum class kind : std::uint8_t {
@@ -249,9 +256,10 @@ class relay {
   void unreadable(range_run ranges, std::uint64_t now_ms);
   /// Reports that a job for this replica has failed because of the local file.
   void failed_locally(node_id replica, std::string why, std::uint64_t now_ms);
-  /// Returns true if the replica has all acknowledged writes to these ranges, or will have them
-  /// when it gets a request that is sent behind its asynchronous writes.
-  [[nodiscard]] bool can_read_from(node_id replica, range_run ranges) const noexcept;
+  /// Returns may_supply() for these ranges of the replica. The request must be sent behind its
+  /// asynchronous writes.
+  [[nodiscard]] bool can_read_from(node_id replica, range_run ranges,
+                                   repair fix = {}) const noexcept;
 
   // --- jobs
 
@@ -443,10 +451,10 @@ class relay {
   [[nodiscard]] block_id block_at(std::uint64_t range) const noexcept;
   void note_flaw(peer& p, const anomaly& found);
   [[nodiscard]] bool may_copy_despite_flaws(peer& p, clock_ms now_ms);
-  void report_flaws(const peer& p, proposal& to) const;
   [[nodiscard]] bool has_due_repair() const noexcept;
   [[nodiscard]] bool must_save(const peer& p, std::uint64_t range) const noexcept;
   [[nodiscard]] bool has_known_damage(const peer& p, range_run ranges) const noexcept;
+  [[nodiscard]] bool has_all_writes(const peer& p, range_run ranges) const noexcept;
   void add_repair(const pending_repair& r);
   void repair_known_damage();
   void on_local_repair(std::uint64_t range, const peer* source);

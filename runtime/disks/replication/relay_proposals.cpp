@@ -29,7 +29,7 @@ void relay::settle(clock_ms now_ms) {
     auto& p = *find(next->replica);
     p.in_sync_proposed_at = decision_.generation;
     next->differed = p.differs;
-    report_flaws(p, *next);
+    p.flaws.report(settings_.self, p.node, *next);
     next->discarded_map = p.discarded_map;
   }
   if (next && next->what == change::out && injected(replication_bug::proposed_is_decided) &&

@@ -14,10 +14,6 @@ namespace {
 /// The guest runs between two repairs for at least this long, and for longer than the last took.
 constexpr std::uint64_t repair_gap_ms = 50;
 
-bool lists(const std::vector<std::uint64_t>& ranges, std::uint64_t range) noexcept {
-  return std::ranges::find(ranges, range) != ranges.end();
-}
-
 }  // namespace
 
 // --- what a resynchronisation finds
@@ -35,17 +31,10 @@ block_id relay::block_at(std::uint64_t range) const noexcept {
 }
 
 void relay::note_flaw(peer& p, const anomaly& found) {
-  auto& flaws = p.flaws;
-  if (found.sum != unreadable_sum && injected(replication_bug::copies_unchecked)) return;
-  flaws.has_doubts = flaws.has_doubts || found.is_doubt();
-  if (!found.is_damage() || flaws.damage.contains(found.range)) return;
-  if (flaws.damage.size() == differences_max) {
-    flaws.has_more = true;
-    return;
-  }
-  flaws.damage[found.range] = found;
-  flaws.postponed.push_back(found.range);
-  add_repair({.range = found.range, .fix = {found.sum, found.stored.required()}});
+  const auto fix = p.flaws.add(found, block_at(found.range));
+  if (!fix) return;
+  p.flaws.postponed.push_back(found.range);
+  add_repair({.range = found.range, .fix = *fix});
   if (std::exchange(round_.last, false)) end_pause();
 }
 
@@ -54,7 +43,7 @@ bool relay::found_difference(std::uint32_t number, std::uint64_t range, block_su
   const auto j = std::ranges::find(jobs_, number, &job::number);
   if (j == jobs_.end()) return false;
   auto& p = *find(j->replica);
-  if (lists(p.flaws.postponed, range)) return false;
+  if (std::ranges::contains(p.flaws.postponed, range)) return false;
   const auto [disk, index] = block_at(range);
   const auto how = treatment_of(decision_, {disk, index, local, remote, {}}, stored,
                                 p.has_old_writes && !p.ranges.missed.contains(range));
@@ -62,21 +51,18 @@ bool relay::found_difference(std::uint32_t number, std::uint64_t range, block_su
   return how != treatment::leave;
 }
 
-/// Returns true if the replica's version of the range may be the only good one.
 bool relay::must_save(const peer& p, std::uint64_t range) const noexcept {
-  if (injected(replication_bug::differences_forgotten) || recorded_replica(p.node)->stamp == 0)
-    return p.ranges.disputed.contains(range);
-  return (decision_.has_more_differences && !p.is_overruled) || p.ranges.disputed.contains(range) ||
-         p.flaws.damage.contains(range) ||
-         std::ranges::count(decision_.differences, block_at(range), &difference::id) != 0;
+  const bool is_new = recorded_replica(p.node)->stamp == 0;
+  return p.ranges.disputed.contains(range) ||
+         (!is_new && may_be_only_good_version(decision_, block_at(range),
+                                              p.flaws.damage.contains(range), p.is_overruled));
 }
 
-/// Call this when no repair can run. What is left has no good version, and is copied as it is. But
-/// a complete replica is worth more than the copy of a drive that fails everywhere.
+/// Call this when no repair can run, so that what is left has no good version.
 bool relay::may_copy_despite_flaws(peer& p, clock_ms now_ms) {
   const bool is_complete = p.known_stamp->status == stamp::condition::complete;
   for (const auto range : std::exchange(p.flaws.postponed, {})) p.ranges.missed.insert(range);
-  if (!p.flaws.has_more || !is_complete) return true;
+  if (p.flaws.allows_copy(is_complete)) return true;
   for (const auto& [range, unused] : p.flaws.damage) p.ranges.missed.insert(range);
   p.flaws = {};
   p.ranges.may_differ_anywhere = true;
@@ -84,34 +70,18 @@ bool relay::may_copy_despite_flaws(peer& p, clock_ms now_ms) {
   return false;
 }
 
-void relay::report_flaws(const peer& p, proposal& to) const {
-  for (const auto& [range, one] : p.flaws.damage) {
-    const auto [disk, index] = block_at(range);
-    for (const auto node : {settings_.self, p.node})
-      to.differences.push_back({disk, index, one.sum, one.stored.required(), node});
-  }
-  to.rewritten = p.flaws.repaired;
-  to.has_more_damage = p.flaws.has_more;
-  to.has_doubts = p.flaws.has_doubts;
-}
-
 // --- repairs
 
 bool relay::has_known_damage(const peer& p, range_run ranges) const noexcept {
   for (auto range = ranges.first; range < ranges.end(); ++range)
     if (is_recorded_as_damaged(decision_, block_at(range), p.node) ||
-        (p.flaws.damage.contains(range) && !lists(p.flaws.postponed, range)))
+        (p.flaws.damage.contains(range) && !std::ranges::contains(p.flaws.postponed, range)))
       return true;
   return false;
 }
 
-bool relay::can_read_from(node_id replica, range_run ranges) const noexcept {
-  const auto* const p = find(replica);
-  if (p == nullptr || !p->connected) return false;
-  // An error is better than data that is known to be wrong.
-  if (drive_ == drive::works && has_known_damage(*p, ranges)) return false;
-  if (p->status == replica_status::mode::mirroring || injected(replication_bug::repairs_from_stale))
-    return true;
+bool relay::has_all_writes(const peer& p, range_run ranges) const noexcept {
+  if (p.status == replica_status::mode::mirroring) return true;
   // After a crash, it may differ from the replicas that are in sync in unacknowledged writes.
   if (std::ranges::any_of(peers_, [&](const auto& one) {
         return one && gets_all_writes(one->node) &&
@@ -121,8 +91,16 @@ bool relay::can_read_from(node_id replica, range_run ranges) const noexcept {
   const auto is_outside = [ranges](const range_set& set) {
     return set.lacks(ranges) == ranges.count;
   };
-  return p->has_old_writes && is_outside(p->ranges.missed) && is_outside(p->ranges.todo) &&
-         is_outside(p->ranges.read_by_guest) && !is_copying(replica, ranges);
+  return p.has_old_writes && is_outside(p.ranges.missed) && is_outside(p.ranges.todo) &&
+         is_outside(p.ranges.read_by_guest) && !is_copying(p.node, ranges);
+}
+
+/// An error is better than data that is known to be wrong, unless the local drive has failed.
+bool relay::can_read_from(node_id replica, range_run ranges, repair fix) const noexcept {
+  const auto* const p = find(replica);
+  if (p == nullptr || !p->connected) return false;
+  const bool is_damaged = drive_ == drive::works && has_known_damage(*p, ranges);
+  return may_supply(fix, {has_all_writes(*p, ranges), is_damaged});
 }
 
 void relay::was_read(range_run ranges) noexcept {
@@ -143,7 +121,7 @@ void relay::add_repair(const pending_repair& r) {
 
 void relay::unreadable(range_run ranges, std::uint64_t now_ms) {
   for (auto range = ranges.first; range < ranges.end(); ++range)
-    if (rewritten_.size() < rewritten_max && !lists(rewritten_, range) &&
+    if (rewritten_.size() < rewritten_max && !std::ranges::contains(rewritten_, range) &&
         std::ranges::none_of(repairs_, [range](const pending_repair& r) {
           return r.range == range && r.fix.intact == 0;
         }))
@@ -153,22 +131,22 @@ void relay::unreadable(range_run ranges, std::uint64_t now_ms) {
 
 /// Keeps a resynchronisation from copying ranges that a checksum has shown to be damaged here.
 void relay::repair_known_damage() {
-  for (const auto& d : decision_.differences)
-    if (const auto range = range_of(d.id());
-        d.damaged == settings_.self && d.is_proven() && range < settings_.ranges &&
-        !lists(rewritten_, range) &&
+  for (const auto& d : decision_.differences) {
+    const auto range = range_of(d.id());
+    if (const auto fix = repair_for(d);
+        fix && d.damaged == settings_.self && range < settings_.ranges &&
+        !std::ranges::contains(rewritten_, range) &&
         std::ranges::count(repairs_, range, &pending_repair::range) == 0)
-      add_repair({.range = range, .fix = {d.first, d.second, true}});
+      add_repair({.range = range, .fix = *fix});
+  }
 }
 
-/// Returns the other replica of a repair, or null if none is available now. If the right checksum
-/// is known, a replica that is out of date is as good a source as any.
+/// Returns the other replica of a repair, or null if none is available now.
 peer* relay::partner_for(const pending_repair& r) const noexcept {
   if (r.verified) return gets_all_writes(r.verified) ? find(r.verified) : nullptr;
   for (std::size_t slot = 0; slot < peers_max; ++slot)
     if (auto* const p = peers_[slot].get();
-        p != nullptr && p->connected && (r.tried & bit(slot)) == 0 &&
-        (r.fix.intact != 0 || can_read_from(p->node, {r.range, 1})))
+        p != nullptr && (r.tried & bit(slot)) == 0 && can_read_from(p->node, {r.range, 1}, r.fix))
       return p;
   return nullptr;
 }

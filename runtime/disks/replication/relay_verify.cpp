@@ -198,9 +198,7 @@ void relay::found_anomalies(std::uint32_t number, std::span<const anomaly> all) 
   auto& reading = scan_->readings.at(read->first);
   for (const auto& one : all) {
     if (one.is_damage()) reading.differ |= std::uint64_t{1} << (one.range - read->first);
-    if (one.range != read->first) continue;
-    (one.stored.is_certain ? reading.first.all.front().required : reading.first.doubted) =
-        one.stored.sum;
+    if (one.range == read->first) reading.first.expect(one.stored);
   }
 }
 

@@ -5,6 +5,7 @@
 
 #include <map>
 #include <optional>
+#include <tuple>
 #include <vector>
 
 #include "runtime/disks/replication/tally.hpp"
@@ -90,6 +91,141 @@ TEST(evidence, an_old_version_replaces_an_unreadable_block_only_while_it_is_prov
   EXPECT_FALSE(may_repair({}, {good, true}, unreadable_sum, rot));
   EXPECT_TRUE(may_repair({}, {}, unreadable_sum, newer));
   EXPECT_FALSE(may_repair({rot, good}, {}, newer, good));
+}
+
+TEST(evidence, a_stamp_proves_a_record_if_it_is_complete_and_as_new) {
+  EXPECT_TRUE(proves(complete_stamp(5), {.stamp = 5}));
+  EXPECT_TRUE(proves(complete_stamp(6), {.stamp = 5}));
+  EXPECT_FALSE(proves(complete_stamp(4), {.stamp = 5}));
+  EXPECT_FALSE(proves(partial_stamp(6), {.stamp = 5}));
+  EXPECT_FALSE(proves({6, stamp::condition::restored}, {.stamp = 5}));
+  EXPECT_TRUE(proves({}, {.stamp = 0}));
+}
+
+TEST(evidence, a_source_is_repaired_if_it_is_unreadable_or_a_checksum_proves_the_damage) {
+  using terms = std::optional<std::tuple<block_sum, block_sum, bool>>;
+  const auto terms_for = [](const auto& flaw) -> terms {
+    return repair_for(flaw).transform([](repair fix) {
+      return std::tuple{fix.damaged, fix.intact, fix.is_from_record};
+    });
+  };
+  EXPECT_EQ(terms_for(anomaly{0, rot, {good, true}}), terms({rot, good, false}));
+  EXPECT_EQ(terms_for(anomaly{0, rot, {good, false}}), terms{});
+  EXPECT_EQ(terms_for(anomaly{0, newer, {.is_written = true}}), terms{});
+  EXPECT_EQ(terms_for(anomaly{0, unreadable_sum, {good, true}}), terms({0, good, false}));
+  EXPECT_EQ(terms_for(anomaly{0, unreadable_sum, {good, false}}), terms({0, 0, false}));
+  EXPECT_EQ(terms_for(difference{0, 0, rot, good, local_id}), terms({rot, good, true}));
+  EXPECT_EQ(terms_for(difference{0, 0, rot, good, local_id, true}), terms{}) << "outvoted";
+  EXPECT_EQ(terms_for(difference{0, 0, rot, good, {}}), terms{}) << "undecided";
+  EXPECT_EQ(terms_for(difference{0, 0, unreadable_sum, good, local_id}), terms{});
+}
+
+TEST(evidence, without_a_checksum_only_a_current_and_undamaged_replica_supplies_a_block) {
+  struct row {
+    block_sum intact;
+    bool has_all_writes, has_known_damage, may_supply;
+  };
+  for (const auto& r : std::vector<row>{{0, true, false, true},
+                                        {0, true, true, false},
+                                        {0, false, false, false},
+                                        {0, false, true, false},
+                                        {good, true, false, true},
+                                        {good, true, true, true},
+                                        {good, false, false, true},
+                                        {good, false, true, true}})
+    EXPECT_EQ(may_supply({.intact = r.intact}, {r.has_all_writes, r.has_known_damage}),
+              r.may_supply)
+        << r.intact << " " << r.has_all_writes << " " << r.has_known_damage;
+}
+
+TEST(evidence, a_replica_of_an_idle_disk_is_current_if_it_is_in_sync_and_the_disk_is_closed) {
+  using enum replica_state;
+  decision d{.replicas = {{node_id{1}, in_sync, 5, 0, "local"},
+                          {node_id{2}, in_sync, 5, 0, "current"},
+                          {node_id{3}, in_sync, 5, 0, "damaged in block 7"},
+                          {node_id{4}, out, 4, 0, "out of date"},
+                          {node_id{5}, in_sync, 5, 0, ""}},
+             .differences = {{0, 7, rot, good, third_id}}};
+  using nodes_and_stamps = std::map<std::uint64_t, std::uint64_t>;
+  const auto suppliers = [&d](std::uint64_t block, block_sum intact) {
+    nodes_and_stamps all;
+    for (const auto& c : idle_suppliers(d, local_id, {0, block}, {.intact = intact}))
+      all[c.node.value()] = c.stamp;
+    return all;
+  };
+  EXPECT_EQ(suppliers(6, 0), (nodes_and_stamps{{2, 5}, {3, 5}}));
+  EXPECT_EQ(suppliers(7, 0), (nodes_and_stamps{{2, 5}}));
+  d.open = true;
+  EXPECT_EQ(suppliers(6, 0), nodes_and_stamps{});
+  EXPECT_EQ(suppliers(7, good), (nodes_and_stamps{{2, 0}, {3, 0}, {4, 0}}));
+}
+
+TEST(evidence, a_comparison_saves_what_no_write_explains_and_leaves_a_reported_difference) {
+  using enum treatment;
+  struct row {
+    const char* name;
+    treatment expected;
+    block_sum target;  // the source has `rot`
+    expectation stored = {};
+    bool has_all_writes = false;
+    std::vector<difference> recorded = {};
+  };
+  const difference undecided{0, 0, rot, good, {}};
+  const difference proven{0, 0, rot, good, local_id};
+  for (const auto& r : std::vector<row>{
+           {"a missed write explains it", overwrite, good},
+           {"the target has missed no write", save, good, {}, true},
+           {"it has the stored checksum", save, good, {good}},
+           {"it may have it", save, unreadable_sum, {good}},
+           {"it has another", overwrite, newer, {good}},
+           {"the difference was reported", leave, good, {}, false, {undecided}},
+           {"it has changed since", save, newer, {}, false, {undecided}},
+           {"the damage was proven", leave, good, {}, false, {proven}},
+           {"the guest has written the same", save, good, {.is_written = true}, false, {proven}}})
+    EXPECT_EQ(treatment_of({.differences = r.recorded}, {0, 0, rot, r.target, {}}, r.stored,
+                           r.has_all_writes),
+              r.expected)
+        << r.name;
+}
+
+TEST(evidence, a_target_may_have_the_only_good_version_wherever_the_source_is_in_question) {
+  struct row {
+    bool is_source_damaged, is_listed, has_more, is_overruled, expected;
+  };
+  for (const auto& r : std::vector<row>{{false, false, false, false, false},
+                                        {true, false, false, false, true},
+                                        {false, true, false, false, true},
+                                        {false, false, true, false, true},
+                                        {false, false, true, true, false},
+                                        {true, false, true, true, true},
+                                        {false, true, true, true, true}}) {
+    const decision d{.differences = {{r.is_listed ? 0U : 1U, 7, rot, good, {}}},
+                     .has_more_differences = r.has_more};
+    EXPECT_EQ(may_be_only_good_version(d, {0, 7}, r.is_source_damaged, r.is_overruled), r.expected)
+        << r.is_source_damaged << r.is_listed << r.has_more << r.is_overruled;
+  }
+}
+
+TEST(evidence, a_copy_reports_each_damaged_block_for_both_replicas_up_to_a_limit) {
+  source_flaws flaws;
+  EXPECT_FALSE(flaws.add({0, newer, {.is_written = true}}, {1, 0}));
+  EXPECT_FALSE(flaws.has_doubts);
+  EXPECT_FALSE(flaws.add({0, rot, {good, false}}, {1, 0}));
+  EXPECT_TRUE(flaws.add({0, rot, {good, true}}, {1, 0}));
+  EXPECT_FALSE(flaws.add({0, rot, {good, true}}, {1, 0})) << "it is known";
+  proposal found;
+  flaws.report(local_id, remote_id, found);
+  EXPECT_EQ(found,
+            (proposal{.differences = {{1, 0, rot, good, local_id}, {1, 0, rot, good, remote_id}},
+                      .has_doubts = true}));
+
+  for (std::uint64_t at = 1; at < differences_max; ++at) EXPECT_TRUE(flaws.add({at}, {1, at}));
+  EXPECT_TRUE(flaws.allows_copy(true));
+  EXPECT_FALSE(flaws.add({differences_max}, {1, differences_max}));
+  EXPECT_FALSE(flaws.allows_copy(true)) << "to a complete replica";
+  EXPECT_TRUE(flaws.allows_copy(false));
+  flaws.report(local_id, remote_id, found);
+  EXPECT_TRUE(found.has_more_damage);
 }
 
 /// Reports `count` ranges as unreadable in every job, and returns the relay when it is at rest.
