@@ -113,7 +113,7 @@ class idle_copy {
     if (seen.first == seen.second && seen.first != unreadable_sum) return {};
     const auto stored = expectation_of(sums.anomalies, seen.block);
     auto how = treatment_of(task_.rules, seen, stored, false);
-    if (may_be_only_good_version(task_.rules, seen.id(), false, false))
+    if (may_be_only_good_version(task_.rules, seen.id(), flaws_.damage.contains(seen.block), false))
       how = std::max(how, treatment::save);
     if (is_target_new_ && how == treatment::save) how = treatment::overwrite;
     return how == treatment::leave ? result{} : files_.copy(task_.to, seen.block, how);

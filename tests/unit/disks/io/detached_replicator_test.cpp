@@ -8,8 +8,11 @@
 #include <mutex>
 
 #include "runtime/base/os/system.hpp"
+#include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/saved_blocks.hpp"
 #include "runtime/disks/files/stamp.hpp"
+#include "runtime/disks/files/stored_checksums.hpp"
 #include "tests/unit/disks/remote_node.hpp"
 
 namespace blixard::disks {
@@ -105,6 +108,30 @@ TEST_F(detached, only_the_changes_since_a_common_mark_are_compared) {
   ASSERT_EQ(replicate(), outcome::done);
   EXPECT_TRUE(content(data_in(remote)) == content(data_in(local)));
   EXPECT_EQ(last_progress.discarded_map, "it is damaged");
+}
+
+TEST_F(detached, the_target_saves_its_version_of_a_block_that_is_damaged_in_the_source) {
+  const std::string intact(range_bytes, 'g');
+  auto damaged_here = intact;
+  auto damaged_there = intact;
+  damaged_here.front() = damaged_there.back() = 'r';
+  for (const auto* dir : {&local, &remote}) {
+    const auto file = replica_file::open(dir->path(), disk_uuid, detached_bytes, "{}");
+    ASSERT_TRUE(
+        file->write(0, std::as_bytes(std::span{dir == &local ? damaged_here : damaged_there})));
+    file->changes().keep(42, 0);
+    for (int n = 0; n < 3; ++n) file->changes().checkpoint();  // until no intent is left
+    checksum_list list{file->directory(), 42};
+    list.add(0, 1, block_sum_of(std::as_bytes(std::span{intact})));
+    list.keep();
+    ASSERT_TRUE(write_stamp(file->directory(), {5, condition::complete}));
+  }
+  ASSERT_EQ(replicate(), outcome::done);
+  EXPECT_TRUE(content(data_in(remote)).starts_with(damaged_here));
+  const auto there = directory_of(remote.path(), disk_uuid);
+  const auto saved = saved_sets_in(there);
+  ASSERT_EQ(saved.size(), 1U);
+  EXPECT_TRUE(content(there + "/" + saved.front().name).starts_with(damaged_there));
 }
 
 TEST_F(detached, a_disk_that_never_had_a_stamp_counts_as_in_sync) {
