@@ -20,7 +20,8 @@ void idle_disks::monitor_vm(std::uint64_t id, const std::shared_ptr<const pb::Vm
   monitored_disks all;
   if (vm)
     for (const auto& disk : vm->disks()) all.emplace_back(vm, &disk);
-  info_.detached->monitor().set_disks(std::to_string(id), std::move(all));
+  const bool may_lag = vm && vm->disks_open() && vm->spec().copy_lag_seconds() != 0;
+  info_.detached->monitor().set_disks(std::to_string(id), std::move(all), may_lag);
 }
 
 void idle_disks::sync(const consensus::vm_sync& all) {
@@ -40,7 +41,8 @@ void idle_disks::update(const consensus::vm_update& u) {
   for (const auto& [key, disk] : u.disks)
     if (info_.detached != nullptr)
       info_.detached->monitor().set_disks(
-          key, disk ? monitored_disks{{disk, &disk->disk()}} : monitored_disks{});
+          key, disk ? monitored_disks{{disk, &disk->disk()}} : monitored_disks{},
+          disk && disk->open());  // the lag of its last VM is not recorded
   bool is_affected = u.trash && replicas_.put(*u.trash);
   for (const auto& [key, disk] : u.disks) is_affected = replicas_.put(key, disk) || is_affected;
   for (const auto& one : u.list) is_affected = replicas_.put(vm_id{one.id}, one.vm) || is_affected;

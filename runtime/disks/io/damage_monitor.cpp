@@ -77,7 +77,8 @@ void damage_monitor::set_cluster(cluster_id cluster, address_fn address_of) {
   if (!std::exchange(has_started_, true)) worker_.start_or_retry([this] { run(); });
 }
 
-void damage_monitor::set_disks(const std::string& owner, std::vector<disk_ptr> disks) {
+void damage_monitor::set_disks(const std::string& owner, std::vector<disk_ptr> disks,
+                               bool may_lag) {
   std::erase_if(disks, [this](const disk_ptr& disk) {
     return disk->id().size() != uuid_bytes || replica_on(disk->copies(), self_) == nullptr;
   });
@@ -90,6 +91,8 @@ void damage_monitor::set_disks(const std::string& owner, std::vector<disk_ptr> d
     // The change may be the result of a repair, so the blocks are read again first.
     std::erase_if(reports_, [&](const auto& report) { return report.disk_id() == disk->id(); });
   }
+  lagging_.erase(owner);
+  if (may_lag && !disks.empty()) lagging_.insert(owner);
   if (disks.empty())
     disks_.erase(owner);
   else
@@ -104,6 +107,7 @@ void damage_monitor::set_time(age_clock now) {
 void damage_monitor::forget_disks() {
   const std::scoped_lock lock{mutex_};
   disks_.clear();
+  lagging_.clear();
 }
 
 // ---------------------------------------------------------------- damaged blocks
@@ -139,9 +143,12 @@ bool damage_monitor::fetch(const pb::Disk& disk, const damaged_block& wanted) {
   std::unique_lock lock{mutex_};
   const auto who = who_;
   const auto address_of = address_of_;
+  const bool may_lag = std::ranges::any_of(lagging_, [&](const std::string& owner) {
+    return std::ranges::contains(disks_.at(owner), disk.id(), &pb::Disk::id);
+  });
   lock.unlock();
   auto rules = replication::decision_of(disk, 0, {});
-  rules.open = !wanted.is_idle;
+  rules.open = !wanted.is_idle || may_lag;
   for (auto& c : rules.replicas) c.address = address_of(c.node);
   const auto range = wanted.found.range;
   const replication::repair fix{.intact = wanted.found.stored.required()};

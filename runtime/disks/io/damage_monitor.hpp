@@ -13,6 +13,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -35,8 +36,9 @@ class damage_monitor {
 
   /// Starts the monitor, or updates the addresses.
   void set_cluster(cluster_id cluster, address_fn address_of);
-  /// Replaces the disks that were last passed for `owner`, a VM or a detached disk.
-  void set_disks(const std::string& owner, std::vector<disk_ptr> disks);
+  /// Replaces the disks that were last passed for `owner`, a VM or a detached disk. `may_lag` says
+  /// that even the replicas that are in sync may lack acknowledged writes.
+  void set_disks(const std::string& owner, std::vector<disk_ptr> disks, bool may_lag = false);
   void forget_disks();
   /// Saved blocks expire only by this time.
   void set_time(age_clock now);
@@ -75,7 +77,8 @@ class damage_monitor {
   address_fn address_of_;
   std::optional<age_clock> clock_;
   std::map<std::string, std::vector<disk_ptr>> disks_;  // those with a replica here, by owner
-  std::map<std::string, unreported> damage_;            // by pb::Disk.id
+  std::set<std::string> lagging_;             // the owners in disks_ whose replicas may lag
+  std::map<std::string, unreported> damage_;  // by pb::Disk.id
   std::vector<pb::CopiesChange> reports_;
   worker worker_{"blixard-damage"};
 };

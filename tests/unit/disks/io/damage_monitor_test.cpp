@@ -11,6 +11,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/disks/files/checksums.hpp"
 #include "runtime/disks/files/replica_file.hpp"
+#include "runtime/disks/files/stamp.hpp"
 #include "tests/unit/disks/remote_node.hpp"
 
 namespace blixard::disks {
@@ -69,6 +70,44 @@ TEST(damage_monitor, lists_damaged_blocks_and_counts_repaired_ones_until_that_is
   EXPECT_THAT(next_report(1), ::testing::ElementsAre(1U, 2U)) << "the first report was lost";
   record_report(2);
   EXPECT_THAT(next_report(0), ::testing::ElementsAre(1U, 2U));
+}
+
+TEST(damage_monitor, a_replica_that_may_lack_writes_supplies_only_a_block_with_a_checksum) {
+  const directory local;
+  const directory remote;
+  const remote_node other{node_id{2}, remote.path()};
+  const std::vector good(range_bytes, std::byte{'g'});
+  const auto file = replica_file::open(remote.path(), disk_uuid, range_bytes, "{}");
+  ASSERT_TRUE(file && file->write(0, good));
+  ASSERT_TRUE(write_stamp(file->directory(), {5, replication::stamp::condition::complete}));
+  damage_monitor monitor{local.path(), {node_id{1}, cluster, {}, {}, {}}};
+  monitor.set_cluster(cluster, [&other](node_id) { return other.address(); });
+
+  struct row {
+    const char* name;
+    bool is_mended;
+    bool is_idle = true;
+    bool may_lag = false;
+    std::uint64_t recorded_stamp = 5;
+    block_sum stored = 0;
+  };
+  for (const auto& r :
+       std::vector<row>{{"it has all writes", true},
+                        {"a guest is writing", false, false},
+                        {"a guest was killed while it lagged", false, true, true},
+                        {"its file is older than recorded", false, true, false, 6},
+                        {"a checksum outweighs all that", true, false, true, 6, block_sum_of(good)},
+                        {"unless it has another", false, true, false, 5, block_sum_of(good) + 2}}) {
+    const auto disk = std::make_shared<pb::Disk>();
+    disk->set_id(uuid_of(disk_uuid));
+    for (const auto node : {1, 2}) disk->add_copies()->set_node(node);
+    disk->mutable_copies(1)->set_stamp(r.recorded_stamp);
+    monitor.set_disks("7", {disk}, r.may_lag);
+    std::vector<std::byte> block(range_bytes);
+    const auto mend = monitor.mender_for(disk_uuid);
+    EXPECT_EQ(mend({{.stored = {r.stored, true}}, block, r.is_idle}), r.is_mended) << r.name;
+    EXPECT_EQ(block == good, r.is_mended) << r.name;
+  }
 }
 
 TEST(damage_monitor, after_a_repair_it_reports_only_blocks_that_are_as_they_were_found) {
