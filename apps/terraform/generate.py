@@ -110,7 +110,8 @@ def attribute_of_key(noun: str, name: str, keys: Json) -> Json:
     text = re.sub(r"--([a-z0-9-]+)", as_attribute, key["description"].removeprefix("local file with "))
     choices = [one for one in key.get("anyOf", [{}])[0].get("enum", []) if isinstance(one, str)]
     marks = {"required": name in REQUIRED.get(noun, []), "secret": key.get("x-secret"), "fixed": key.get("x-fixed"),
-             "only_grows": key.get("x-only-grows"), "sensitive": (noun, name) == ("image", "url")}
+             "only_grows": key.get("x-only-grows"), "refers": key.get("x-refers"),
+             "sensitive": (noun, name) == ("image", "url")}
     return attribute(key["x-type"], DESCRIPTIONS.get((noun, name), text + (f" ({', '.join(choices)})" * bool(choices))),
                      key=True, **{mark: True for mark, is_set in marks.items() if is_set})
 

@@ -30,6 +30,7 @@ type attribute struct {
 	Key                bool // it is a key of the stack, and not the provider's own
 	Secret, Fixed      bool
 	Sensitive          bool   // plans hide it like a secret, but the cluster compares and shows it
+	Refers             bool   // it names another object, or depends on one
 	OnlyGrows          bool   `json:"only_grows"`
 	From               string // for a data source: the path in the API's result, such as "nics.0.mac"
 }

@@ -26,7 +26,15 @@ func (n *planNotes) mayResolve(err error) bool {
 }
 
 // referringKeys name other objects, which the plan may have yet to create, or depend on those.
-var referringKeys = []string{"tenant", "image", "cdrom", "network", "ip", "nic_name", "mac", "after"}
+func (k *kind) referringKeys() []string {
+	keys := []string{"tenant"}
+	for key, one := range k.Attributes {
+		if one.Refers {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
 
 func (p *planner) checkSuccessor(ctx context.Context, next object) error {
 	p.notes.trialTurn.Lock()
@@ -36,14 +44,14 @@ func (p *planner) checkSuccessor(ctx context.Context, next object) error {
 		_, err = p.diff(ctx, next, object{})
 		err = ignoring(err, "already_exists", "unplaceable")
 	}
-	isGuess := slices.ContainsFunc(referringKeys, func(key string) bool { return p.next[key] == unknown })
+	isGuess := slices.ContainsFunc(p.referringKeys(), func(key string) bool { return p.next[key] == unknown })
 	if err != nil && (isGuess || p.notes.mayResolve(err)) {
 		p.out.Diagnostics.AddWarning(p.label(p.prior)+" may be deleted without a replacement",
 			"Another change of this plan must first resolve this: "+err.Error())
 		err = nil
 	}
 	if err == nil && !isTried { // the cluster names only the first obstacle
-		for _, key := range referringKeys {
+		for _, key := range p.referringKeys() {
 			next[key] = p.prior[key]
 		}
 		if _, evicted, err = p.tryInPlace(ctx, next); err != nil &&

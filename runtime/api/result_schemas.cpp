@@ -9,6 +9,7 @@
 #include "messages/check.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/cli/commands/data/disk_recover.hpp"
+#include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/resource.hpp"
@@ -323,14 +324,12 @@ void result_schemas::add_unsampled_keys() {
   vm["cpu"]["nullable"] = true;  // null for a process VM
   vm["job"]["properties"]["exit_code"] = or_null(integer());
   vm["next_start"].erase("required");
-  vm["next_start"]["properties"].update({{"cdroms", array_of(text)},
-                                         {"boot", text},
-                                         {"watchdog", of_type("boolean")},
-                                         {"return_memory", of_type("boolean")}});
+  vm["next_start"]["properties"]["cdroms"] = array_of(text);
   for (const auto& setting : model::vm_settings())
-    if (!setting.label.empty() && setting.change == model::effect::next_start)
-      vm["next_start"]["properties"][setting.api_name()] =
-          setting.parser == model::syntax::toggle ? of_type("boolean") : text;
+    if (!setting.label.empty() && setting.change == model::effect::next_start) {
+      const auto value = cli::setting_json(setting, {});
+      vm["next_start"]["properties"][setting.api_name()] = schema_from({&value});
+    }
   auto& disk = members_at(named_["Disk"]);
   disk["copies"] = members_at(named_["DiskList"], {"disks"})["copies"] =
       members_at(named_["Vm"], {"disks"})["copies"];

@@ -1,1 +1,1 @@
-blixard_library(describe LINK blixard_base blixard_messages blixard_proto)
+blixard_library(describe LINK blixard_base blixard_messages blixard_model blixard_proto)

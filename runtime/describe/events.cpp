@@ -5,12 +5,14 @@
 #include <array>
 #include <set>
 #include <string_view>
+#include <utility>
 
 #include "messages/errc.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/describe/text.hpp"
+#include "runtime/model/vm_settings.hpp"
 
 namespace blixard::describe {
 namespace {
@@ -364,63 +366,38 @@ std::string settings_text(const reason& why) {
   return out;
 }
 
+/// Names a field of pb::VmSpec that holds several settings, or none.
+std::string spec_part_name(std::uint64_t field) {
+  using s = pb::VmSpec;
+  if (field == s::kQemuFieldNumber) return "boot settings";
+  if (field == s::kProcessFieldNumber) return "command or environment";
+  if (field == s::kRestartFieldNumber) return "restart policy";
+  if (field == s::kFirstBootFieldNumber) return "first-boot settings";
+  if (field == s::kIoFieldNumber) return "disk limits";
+  const auto number = static_cast<int>(std::min<std::uint64_t>(field, INT32_MAX));
+  const auto* known = s::descriptor()->FindFieldByNumber(number);
+  auto name = known != nullptr ? known->name() : "setting " + std::to_string(field);
+  std::ranges::replace(name, '_', ' ');
+  return name;
+}
+
 /// Describes one change, such as "memory from 1G to 2G" or "labels". `field` is a field
 /// number in pb::VmSpec.
 std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t to) {
-  using s = pb::VmSpec;
-  const auto amounts = [&](const std::string& unit) {
-    return " from " + std::to_string(from) + unit + " to " + std::to_string(to) + unit;
+  using model::syntax;
+  const auto all = model::vm_settings();
+  const auto row = std::ranges::find_if(all, [&](const auto& one) {
+    return !one.path().is_nested() && std::cmp_equal(one.path().field->number(), field);
+  });
+  if (row == all.end()) return spec_part_name(field);
+  std::string name{row->noun.empty() ? row->label : row->noun};
+  if (name.empty()) std::ranges::replace(name = row->api_name(), '_', ' ');
+  const auto amount = [&](std::uint64_t number) {
+    if (number == 0 && !row->none.empty()) return std::string{row->none};
+    if (row->parser == syntax::size || row->parser == syntax::rate) return format_size(number);
+    return std::to_string(number) + (row->parser == syntax::seconds ? " s" : "");
   };
-  const auto number = static_cast<int>(std::min<std::uint64_t>(field, INT32_MAX));
-  switch (number) {
-    case s::kMemoryBytesFieldNumber:
-      return "memory from " + format_size(from) + " to " + format_size(to);
-    case s::kStopTimeoutSecondsFieldNumber:
-      return "stop timeout" + amounts(" s");
-    case s::kCopiesFieldNumber:
-      return from == to ? "replicas" : "replicas" + amounts("");
-    case s::kCopyLagSecondsFieldNumber:
-      return "replica lag" + amounts(" s");
-    case s::kIsProtectedFieldNumber:
-      return "protection";
-    case s::kQemuFieldNumber:
-      return "boot settings";
-    case s::kProcessFieldNumber:
-      return "command or environment";
-    case s::kRestartFieldNumber:
-      return "restart policy";
-    case s::kFirstBootFieldNumber:
-      return "first-boot settings";
-    case s::kNicsFieldNumber:
-      return "networks";
-    case s::kCdromsFieldNumber:
-      return "CDs";
-    case s::kCdromFirstFieldNumber:
-      return "boot order";
-    case s::kIoFieldNumber:
-      return "disk limits";
-    case s::kPublishFieldNumber:
-      return "published ports";
-    case s::kAfterFieldNumber:
-      return "start order";
-    case s::kTpmFieldNumber:
-      return "whether it has a TPM";
-    case s::kNewTpmFieldNumber:
-      return "whether its TPM is to be replaced";
-    case s::kOnHostStopFieldNumber:
-      return "what happens when its host shuts down";
-    case s::kTtlSecondsFieldNumber:
-      return to == 0 ? "time to live to none" : "time to live to " + std::to_string(to) + " s";
-    case s::kOnExitFieldNumber:
-      return "what happens when it exits";
-    case s::kHealthFieldNumber:
-      return "health check";
-    default:
-      const auto* known = s::descriptor()->FindFieldByNumber(number);
-      auto name = known != nullptr ? known->name() : "setting " + std::to_string(field);
-      std::ranges::replace(name, '_', ' ');
-      return from == to ? name : name + amounts("");
-  }
+  return from == to ? name : name + " from " + amount(from) + " to " + amount(to);
 }
 
 /// The reason's numbers are triples: field, old value, new value. Below feature level 2 there are

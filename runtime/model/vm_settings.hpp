@@ -71,12 +71,22 @@ enum class copying : std::uint8_t {
   unique,  // omitted, and no two VMs can have the same value
 };
 
+/// How a setting limits warm starts (runtime/state/rules/vm/warm.cpp). Settings of placement, of
+/// processes and with effect::immediately never do, so their rows leave this out.
+enum class warm_rule : std::uint8_t {
+  own_check,   // warm.cpp has a check for it, or else a test fails
+  saved,       // a clone inherits and must keep it; pb::SavedMemory has a field of the same name
+  may_differ,  // a clone with another value can start warm
+};
+
 /// The role in all tenants that a setting requires. Every setting also requires the operator role
 /// in the VM's tenant.
 struct required_role {
   pb::Role role = pb::ROLE_NONE;
   std::string_view condition = {};  // the values that require it; empty means all
   bool (*applies)(const pb::VmSpec&) = nullptr;
+  /// The setting only competes with other VMs, so a VM from another cluster may start with it.
+  bool only_competes = false;
 };
 
 /// A flag of `vm set` that undoes a setting.
@@ -113,6 +123,10 @@ struct vm_setting {
   std::string_view set_help = {};  // for `vm set`, if it differs
   /// If set, `vm show` has a line with this label, unless the setting has its default.
   std::string_view label = {};
+  /// Follows "changed" in an event. The default is the label, or else the words of the flag.
+  std::string_view noun = {};
+  /// If set, a VM's JSON has the stored value under this key, such as "placement.soft".
+  std::string_view json_key = {};
 
   bool is_repeated = false;
   std::uint64_t min = 0;
@@ -142,6 +156,11 @@ struct vm_setting {
 
   backend_rule backend = backend_rule::any;
   copying like = copying::copied;
+  warm_rule warm = warm_rule::own_check;
+  /// The files of `vm export` carry the setting. Otherwise, the command reports it as lost.
+  bool is_exported = false;
+  /// The value names another object, or is valid only with the object that another setting names.
+  bool refers = false;
   std::string_view requires_flag = {};
   /// Fields that the flag resets before it is parsed, separated by spaces.
   std::string_view resets = {};

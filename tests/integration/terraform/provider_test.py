@@ -293,7 +293,10 @@ class Data(ProviderCase):
         work.resources["blixard_vm.new"] = {"state": "stopped", "memory": "16M"}
         work.resources["blixard_quota.default"] = {"memory": "2G"}
         work.run("import", "blixard_quota.default", "default")
+        work.resources["blixard_network.lab"] = {"subnet": "10.88.0.0/24"}
+        lab = ["${blixard_network.lab.name}"]
         for edit in ({"user_data": "#!/bin/sh\n"}, {"user_data": unknown}, {"name": "w"}, {"tenant": "lab"},
+                     {"name": "w", "network": lab, "disconnect": lab},
                      {"image": new_image}, {"name": "w", "after": ["${blixard_vm.new.name}"]}):
             work.resources["blixard_vm.v"] = {**vm, **edit, "delete_data": False}
             self.assertIn("replacing vm v would destroy its data", work.run("plan", code=1), edit)

@@ -18,7 +18,6 @@
 #include "runtime/base/text/hex.hpp"
 #include "runtime/cli/commands/stacks/object_plan.hpp"
 #include "runtime/cli/commands/stacks/object_settings.hpp"
-#include "runtime/imports/text.hpp"
 #include "runtime/model/vm_settings.hpp"
 
 namespace blixard::cli {
@@ -233,14 +232,6 @@ class domain_writer {
   char drive_letter_ = 'a';
 };
 
-/// A new setting counts as lost until it is listed here.
-bool is_in_domain(const model::vm_setting& setting) {
-  return setting.field.starts_with("first_boot.") || setting.field.starts_with("nics") ||
-         imports::is_one_of(setting.flag,
-                            "--vcpus --memory --disk --backend --image --firmware --os --hardware "
-                            "--tpm --new-tpm --watchdog --screen --uuid --disconnect");
-}
-
 }  // namespace
 
 std::string libvirt_domain_of(const pb::Vm& vm, const domain_files& files) {
@@ -251,10 +242,12 @@ std::vector<std::string> lost_in_libvirt(const pb::Vm& vm) {
   std::vector<std::string> out;
   const auto has = settings_of(vm);
   const auto usual = settings_of(pb::Vm{});
+  // The seed has all first-boot settings, and 'health' stands for the check's other settings.
   for (const auto& setting : model::vm_settings())
     if (const auto key = setting.api_name();
-        !is_in_domain(setting) && !setting.flag.starts_with("--health-") &&
-        model::is_set(vm.spec(), setting.path()) && values_in(has, key) != values_in(usual, key))
+        !setting.is_exported && !setting.field.starts_with("first_boot.") &&
+        !setting.field.starts_with("health.") && model::is_set(vm.spec(), setting.path()) &&
+        values_in(has, key) != values_in(usual, key))
       out.push_back("the setting '" + key + "'");
   const auto& spec = vm.spec();
   if (!spec.boots_own_disk() && !spec.boots_from_cd() && spec.qemu().kernel().empty())

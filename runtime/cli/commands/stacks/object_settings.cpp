@@ -87,6 +87,14 @@ setting_values nic_values(const pb::VmSpec& spec, model::syntax what) {
   return out;
 }
 
+/// Returns the word that stores the number, or else the number.
+std::string choice_setting(const model::vm_setting& setting, std::uint64_t number) {
+  auto digits = std::to_string(number);
+  for (const auto& choice : split_choices(setting.choices))
+    if (choice.ends_with("=" + digits)) return choice.substr(0, choice.find('='));
+  return digits;
+}
+
 setting_values number_values(const model::vm_setting& setting, std::uint64_t number) {
   using model::syntax;
   if (number == 0 && setting.default_value == 0) return {};
@@ -94,9 +102,7 @@ setting_values number_values(const model::vm_setting& setting, std::uint64_t num
   if (setting.parser == syntax::size || setting.parser == syntax::rate)
     return {size_setting(number)};
   if (setting.parser == syntax::seconds) return {seconds_setting(number)};
-  for (const auto& choice : split_choices(setting.choices))
-    if (choice.ends_with("=" + std::to_string(number))) return {choice.substr(0, choice.find('='))};
-  return {std::to_string(number)};
+  return {choice_setting(setting, number)};
 }
 
 setting_values vm_values(const model::vm_setting& setting, const pb::VmSpec& spec) {
@@ -236,8 +242,25 @@ std::string setting_text(const model::vm_setting& setting, const pb::VmSpec& spe
   if (!model::is_set(spec, setting.path())) return {};
   if (setting.parser == model::syntax::toggle) return "on";
   std::string out;
-  for (const auto& value : vm_values(setting, spec)) out += (out.empty() ? "" : ", ") + value;
+  const bool keeps_order = setting.parser == model::syntax::vm;  // vm_values() would sort them
+  for (const auto& value :
+       keeps_order ? model::texts_at(spec, setting.path()) : vm_values(setting, spec))
+    out += (out.empty() ? "" : ", ") + value;
   return out == setting.shown_default() ? "" : printable(out);
+}
+
+json setting_json(const model::vm_setting& setting, const pb::VmSpec& spec) {
+  const auto& path = setting.path();
+  if (path.field->type() == model::field_descriptor::TYPE_STRING) {
+    const auto texts = model::texts_at(spec, path);
+    if (path.field->is_repeated()) return texts;
+    return texts.empty() ? "" : texts.front();
+  }
+  const auto number = model::number_at(spec, path);
+  if (setting.parser == model::syntax::toggle) return number != 0;
+  if (setting.parser != model::syntax::choice) return number;
+  const auto word = choice_setting(setting, number);
+  return word == "on" || word == "off" ? json(word == "on") : json(word);
 }
 
 settings assigned_addresses_of(const pb::Vm& vm) {

@@ -16,6 +16,8 @@ namespace blixard::cli {
 [[nodiscard]] settings settings_of(const pb::Vm& vm);
 /// Returns the value as it is typed, "on" for a switch, or nothing if the setting has its default.
 [[nodiscard]] std::string setting_text(const model::vm_setting& setting, const pb::VmSpec& spec);
+/// Returns the stored value. A choice is its word, or a boolean if that is "on" or "off".
+[[nodiscard]] json setting_json(const model::vm_setting& setting, const pb::VmSpec& spec);
 /// Returns `ip` and `mac` with the addresses that the cluster has chosen, too.
 [[nodiscard]] settings assigned_addresses_of(const pb::Vm& vm);
 [[nodiscard]] settings settings_of(const pb::Disk& disk);

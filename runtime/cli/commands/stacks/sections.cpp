@@ -164,6 +164,7 @@ json schema_of_key(const key_spec& key) {
   if (key.is_secret) out["x-secret"] = true;
   if (key.is_fixed) out["x-fixed"] = true;
   if (key.only_grows) out["x-only-grows"] = true;
+  if (key.of_vm != nullptr && key.of_vm->refers) out["x-refers"] = true;
   return out;
 }
 

@@ -135,8 +135,13 @@ class vm_planner {
     const auto is_omitted = [&](const char* key) { return !plan_.declared->values.contains(key); };
     for (const char* key : {"kernel", "initrd", "append", "tpm", "os", "hardware", "stop_timeout"})
       if (is_clone && is_omitted(key)) keep(key);
+    const bool has_memory = image != nullptr && image->has_memory();
     for (const char* key : {"vcpus", "memory", "cpu"})
-      if (image != nullptr && image->has_memory() && is_omitted(key)) keep(key);
+      if (has_memory && is_omitted(key)) keep(key);
+    for (const auto& key : section_of(pb::ObjectRef::VM).keys)
+      if (has_memory && key.of_vm != nullptr && key.of_vm->warm == model::warm_rule::saved &&
+          is_omitted(key.name.c_str()))
+        keep(key.name.c_str());
     // Earlier releases gave the general default to the VMs of known images too.
     if (is_omitted("memory") && model::find_known_image(spec.image()) != nullptr &&
         spec.memory_bytes() == vm_key_named("memory").of_vm->default_value)

@@ -43,22 +43,17 @@ std::string command_line_text(const pb::ProcessImage& process) {
   return out;
 }
 
-struct labelled_change {
-  const model::vm_setting& setting;
-  std::string upcoming;  // see setting_text()
-};
-
-/// Returns the pending changes of the settings that have a label.
-std::vector<labelled_change> labelled_changes(const pb::Vm& vm) {
-  std::vector<labelled_change> out;
-  if (!vm.has_next()) return out;
+/// Calls `f(setting, spec of the next start)` for each setting with a label whose change is
+/// pending.
+template <class F>
+void each_labelled_change(const pb::Vm& vm, F f) {
+  if (!vm.has_next()) return;
   auto next = vm;
   apply_pending_settings(next);
   for (const auto& setting : model::vm_settings())
-    if (!setting.label.empty())
-      if (auto text = setting_text(setting, next.spec()); text != setting_text(setting, vm.spec()))
-        out.push_back({setting, std::move(text)});
-  return out;
+    if (!setting.label.empty() && setting.change == model::effect::next_start &&
+        setting_text(setting, next.spec()) != setting_text(setting, vm.spec()))
+      f(setting, next.spec());
 }
 
 /// Adds the changes to vCPUs, memory and ports that the node could not apply to the running VM.
@@ -109,19 +104,18 @@ void add_restart_changes(const pb::Vm& vm, changes& to) {
          "address ", addresses_text(upcoming), addresses_text(vm));
   to.add(has_other_macs, "MAC address ", macs_text(upcoming), macs_text(vm));
   if (next.boot_index() != 0) to.append_change("the changed guest settings");
-  for (const auto& [setting, text] : labelled_changes(vm))
-    to.append_change((text.empty() ? "no " : "") + std::string{setting.label} +
-                     (text.empty() || setting.parser == model::syntax::toggle ? "" : " " + text));
+  each_labelled_change(vm, [&](const model::vm_setting& setting, const pb::VmSpec& pending) {
+    const std::string label{setting.label};
+    const auto value_of = [&](const pb::VmSpec& spec) {
+      const auto text = setting_text(setting, spec);
+      return text.empty() && setting.parser != model::syntax::text ? setting.shown_default() : text;
+    };
+    if (setting.parser == model::syntax::toggle)
+      to.append_change(value_of(pending).empty() ? "no " + label : label);
+    else
+      to.add(true, label + " ", value_of(pending), value_of(current));
+  });
   if (next.has_screen()) to.append_change(next.screen() ? "a screen" : "no screen");
-  const auto& next_boot = next.qemu();
-  if (next.has_qemu()) {
-    to.add(next_boot.kernel() != current.qemu().kernel(), "kernel ", next_boot.kernel(),
-           current.qemu().kernel());
-    to.add(next_boot.initrd() != current.qemu().initrd(), "initrd ", next_boot.initrd(),
-           current.qemu().initrd());
-    to.add(next_boot.append() != current.qemu().append(), "append ", next_boot.append(),
-           current.qemu().append());
-  }
   to.add(next.has_process(), "command ", command_line_text(next.process()),
          command_line_text(current.process()));
 }
@@ -134,7 +128,7 @@ std::string next_start_text(const pb::Vm& vm) {
   add_resource_changes(vm, out);
   if (const auto cpu = next_cpu_text(vm); !cpu.empty()) out.append_change(cpu);
   add_restart_changes(vm, out);
-  if (const auto devices = next_devices_text(vm); !devices.empty()) out.append_change(devices);
+  if (const auto drives = next_drives_text(vm); !drives.empty()) out.append_change(drives);
   if (vm.outgrown() && vm.node() != 0 && vm.desired() != pb::DESIRED_STOPPED)
     out.append_change("on another node: '" +
                       command_about("vm restart", vm.spec().tenant(), vm.spec().name()) +
@@ -148,19 +142,20 @@ json next_start_json(const pb::Vm& vm) {
   json out = json::object();
   if (next.copies() != 0) out["copies"] = next.copies();
   if (next.has_copy_lag_seconds()) out["copy_lag_seconds"] = next.copy_lag_seconds();
-  for (const auto& [setting, text] : labelled_changes(vm))
-    out[setting.api_name()] =
-        setting.parser == model::syntax::toggle ? json(!text.empty()) : json(text);
+  each_labelled_change(vm, [&](const model::vm_setting& setting, const pb::VmSpec& pending) {
+    out[setting.api_name()] = setting_json(setting, pending);
+  });
   if (next.has_screen()) out["screen"] = next.screen();
   pb::Vm upcoming;
   *upcoming.mutable_nics() = next.nics();
   if (!next.nics().empty()) out["nics"] = nics_json(upcoming);
-  if (next.has_qemu()) {
+  if (next.has_qemu()) {  // these keys always appear together
     out["kernel"] = next.qemu().kernel();
     out["initrd"] = next.qemu().initrd();
     out["append"] = next.qemu().append();
   }
-  add_next_devices(vm, out);
+  if (const auto& drives = next.devices().cdroms(); !next_drives_text(vm).empty())
+    out["cdroms"] = json(std::vector(drives.begin(), drives.end()));
   if (!next.has_process()) return out;
   const auto& argv = next.process().argv();
   out["command"] = json(std::vector(argv.begin(), argv.end()));

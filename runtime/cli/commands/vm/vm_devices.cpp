@@ -1,7 +1,6 @@
 #include "runtime/cli/commands/vm/vm_devices.hpp"
 
 #include <string_view>
-#include <vector>
 
 #include "messages/domain/vm_devices.hpp"
 #include "runtime/base/text/names.hpp"
@@ -20,12 +19,6 @@ std::string names_text(const repeated_names& names) {
     out += (out.empty() ? "" : ", ") + (name.empty() ? std::string{empty_drive} : printable(name));
   return out;
 }
-
-json names_json(const repeated_names& names) {
-  return json(std::vector(names.begin(), names.end()));
-}
-
-const char* boot_device_name(bool cdrom_first) { return cdrom_first ? "cdrom" : "disk"; }
 
 }  // namespace
 
@@ -68,52 +61,16 @@ void add_devices(const pb::Vm& vm, text_fields& to) {
       limited += (limited.empty() ? "disk " : "; disk ") +
                  (disk.name().empty() ? spec.name() : disk.name()) + ": " + limits_text(disk.io());
   to.add("disk limits", limited);
-  if (!spec.cdroms().empty())
-    to.add("cdrom",
-           names_text(spec.cdroms()) + (spec.cdrom_first() ? "; boots from CD first" : ""));
-  auto others = spec.devices();
-  if (spec.watchdog()) others.Add("watchdog");
-  if (spec.returns_memory()) others.Add("memory balloon");
-  to.add("devices", names_text(others));
+  to.add("cdrom", names_text(spec.cdroms()));
   to.add("devices pending", printable(vm.devices_reason()));
 }
 
-json devices_json(const pb::Vm& vm) {
-  const auto& spec = vm.spec();
-  return {{"cdroms", names_json(spec.cdroms())},   {"boot", boot_device_name(spec.cdrom_first())},
-          {"watchdog", spec.watchdog()},           {"return_memory", spec.returns_memory()},
-          {"of_host", names_json(spec.devices())}, {"reason", vm.devices_reason()}};
-}
-
-std::string next_devices_text(const pb::Vm& vm) {
-  if (!vm.next().has_devices()) return {};
-  const auto& has = vm.spec();
-  const auto& pending = vm.next().devices();
-  repeated_names out;
-  const auto drives = pending.cdroms_size();
-  if (drives != has.cdroms_size())
-    out.Add(drives == 0 ? std::string{"no CD drive"}
-                        : std::to_string(drives) + (drives == 1 ? " CD drive (" : " CD drives (") +
-                              names_text(pending.cdroms()) + ")");
-  if (pending.cdrom_first() != has.cdrom_first())
-    out.Add(pending.cdrom_first() ? "boot from CD first" : "boot from disk first");
-  if (pending.watchdog() != has.watchdog())
-    out.Add(pending.watchdog() ? "a watchdog" : "no watchdog");
-  if (pending.returns_memory() != has.returns_memory())
-    out.Add(pending.returns_memory() ? "a memory balloon" : "no memory balloon");
-  return names_text(out);
-}
-
-void add_next_devices(const pb::Vm& vm, json& to) {
-  if (!vm.next().has_devices()) return;
-  const auto& has = vm.spec();
-  const auto& pending = vm.next().devices();
-  if (pending.cdroms_size() != has.cdroms_size()) to["cdroms"] = names_json(pending.cdroms());
-  if (pending.cdrom_first() != has.cdrom_first())
-    to["boot"] = boot_device_name(pending.cdrom_first());
-  if (pending.watchdog() != has.watchdog()) to["watchdog"] = pending.watchdog();
-  if (pending.returns_memory() != has.returns_memory())
-    to["return_memory"] = pending.returns_memory();
+std::string next_drives_text(const pb::Vm& vm) {
+  const auto& drives = vm.next().devices().cdroms();
+  if (!vm.next().has_devices() || drives.size() == vm.spec().cdroms_size()) return {};
+  if (drives.empty()) return "no CD drive";
+  return std::to_string(drives.size()) + (drives.size() == 1 ? " CD drive (" : " CD drives (") +
+         names_text(drives) + ")";
 }
 
 std::string devices_text(const pb::Node& node) {

@@ -40,10 +40,8 @@ namespace build {
 [[nodiscard]] std::string limits_text(const pb::IoLimits& io);
 [[nodiscard]] json limits_json(const pb::IoLimits& io);
 void add_devices(const pb::Vm& vm, text_fields& to);
-[[nodiscard]] json devices_json(const pb::Vm& vm);
-/// Lists the device changes that take effect at the VM's next start. Empty if there are none.
-[[nodiscard]] std::string next_devices_text(const pb::Vm& vm);
-void add_next_devices(const pb::Vm& vm, json& to);
+/// Describes the CD drives of the VM's next start. Empty if their number does not change.
+[[nodiscard]] std::string next_drives_text(const pb::Vm& vm);
 
 [[nodiscard]] std::string devices_text(const pb::Node& node);
 [[nodiscard]] json devices_json(const pb::Node& node);

@@ -1,4 +1,4 @@
-// Formats VMs as JSON. Each key has its own function, so that a list computes only the keys that
+// Formats VMs as JSON. Each key is computed separately, so that a list computes only the keys that
 // its caller has asked for.
 #include <algorithm>
 #include <array>
@@ -20,6 +20,7 @@
 #include "runtime/cli/commands/cluster/stats.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
 #include "runtime/cli/commands/data/policy.hpp"
+#include "runtime/cli/commands/stacks/object_settings.hpp"
 #include "runtime/cli/commands/vm/firmware.hpp"
 #include "runtime/cli/commands/vm/first_boot.hpp"
 #include "runtime/cli/commands/vm/next_start.hpp"
@@ -63,32 +64,10 @@ json runs_as_json(const pb::Vm& vm) {
           {"ports", ports_json(has.ports())}};
 }
 
-json qemu_image_json(const pb::QemuImage& image) {
-  const auto& backing = image.backing_images();
-  return {{"kernel", image.kernel()},
-          {"initrd", image.initrd()},
-          {"append", image.append()},
-          {"disk_image", image.disk_image()},
-          {"backing_images", json(std::vector(backing.begin(), backing.end()))}};
-}
-
-json restart_json(const pb::RestartPolicy& p) {
-  return {{"when", restart_name(p.when())},
-          {"max_restarts", p.max_restarts()},
-          {"backoff_seconds", p.backoff_seconds()},
-          {"backoff_max_seconds", p.backoff_max_seconds()}};
-}
-
 json placement_json(const pb::Placement& p) {
   json require = json::array();
   for (const auto& c : p.constraints()) require.push_back(constraint_text(c));
-  return {{"strategy", strategy_name(p.strategy())},
-          {"node", p.node()},
-          {"require", std::move(require)},
-          {"anti_affinity", p.anti_affinity_group()},
-          {"max_per_node", max_per_node_of(p)},
-          {"soft", p.soft()},
-          {"spread", p.spread()}};
+  return {{"require", std::move(require)}, {"max_per_node", max_per_node_of(p)}};
 }
 
 json vm_disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
@@ -118,12 +97,13 @@ json array_of(const Repeated& items) {
   return std::vector(items.begin(), items.end());
 }
 
-struct vm_key {
-  const char* name;
-  json (*value_of)(const pb::Vm&);
+struct computed_key {
+  std::string_view name;
+  json (*value_of)(const pb::Vm&) = nullptr;
 };
 
-const vm_key vm_keys[] = {
+/// The values that are not simply those of settings. vm_keys() adds each setting's `json_key`.
+const computed_key computed_keys[] = {
     {"name", [](const pb::Vm& vm) -> json { return vm.spec().name(); }},
     {"tenant", [](const pb::Vm& vm) -> json { return vm.spec().tenant(); }},
     {"id", [](const pb::Vm& vm) -> json { return vm.id(); }},
@@ -138,14 +118,9 @@ const vm_key vm_keys[] = {
     {"pid", [](const pb::Vm& vm) -> json { return vm.pid(); }},
     {"reason", [](const pb::Vm& vm) -> json { return vm.reason(); }},
     {"accelerator", [](const pb::Vm& vm) -> json { return vm.accelerator(); }},
-    {"vcpus", [](const pb::Vm& vm) -> json { return vm.spec().vcpus(); }},
     {"cpu", [](const pb::Vm& vm) -> json { return cpu_json(vm); }},
     {"firmware", [](const pb::Vm& vm) -> json { return firmware_id(vm); }},
-    {"memory_bytes", [](const pb::Vm& vm) -> json { return vm.spec().memory_bytes(); }},
-    {"disk_bytes", [](const pb::Vm& vm) -> json { return vm.spec().disk_bytes(); }},
     {"labels", [](const pb::Vm& vm) -> json { return labels_json(vm.spec().labels()); }},
-    {"priority", [](const pb::Vm& vm) -> json { return vm.spec().priority(); }},
-    {"after", [](const pb::Vm& vm) -> json { return array_of(vm.spec().after()); }},
     {"preemptible", [](const pb::Vm& vm) -> json { return !vm.spec().not_preemptible(); }},
     {"placement", [](const pb::Vm& vm) -> json { return placement_json(vm.spec().placement()); }},
     {"restarts", [](const pb::Vm& vm) -> json { return vm.restarts(); }},
@@ -160,10 +135,11 @@ const vm_key vm_keys[] = {
     {"events", [](const pb::Vm& vm) -> json { return events_json(vm.events()); }},
     {"uuid", [](const pb::Vm& vm) -> json { return guest_uuid(vm.spec(), uuid_text(vm.uuid())); }},
     {"ports", [](const pb::Vm& vm) -> json { return ports_json(vm.spec().ports()); }},
-    {"image", [](const pb::Vm& vm) -> json { return qemu_image_json(vm.spec().qemu()); }},
-    {"command", [](const pb::Vm& vm) -> json { return array_of(vm.spec().process().argv()); }},
     {"env", [](const pb::Vm& vm) -> json { return labels_json(vm.spec().process().env()); }},
-    {"restart", [](const pb::Vm& vm) -> json { return restart_json(vm.spec().restart()); }},
+    {"restart",
+     [](const pb::Vm& vm) -> json {
+       return {{"backoff_max_seconds", vm.spec().restart().backoff_max_seconds()}};
+     }},
     {"job", [](const pb::Vm& vm) -> json { return job_json(vm); }},
     {"health", [](const pb::Vm& vm) -> json { return health_json(vm); }},
     {"stop_timeout_seconds", [](const pb::Vm& vm) -> json { return stop_timeout_of(vm.spec()); }},
@@ -174,9 +150,7 @@ const vm_key vm_keys[] = {
     {"warm", [](const pb::Vm& vm) -> json { return warm_json(vm); }},
     {"tpm", [](const pb::Vm& vm) -> json { return tpm_name(vm); }},
     {"windows", [](const pb::Vm& vm) -> json { return windows_json(vm); }},
-    {"copies", [](const pb::Vm& vm) -> json { return vm.spec().copies(); }},
     {"misplaced_replicas", [](const pb::Vm& vm) -> json { return rejected_json(vm.misplaced()); }},
-    {"copy_lag_seconds", [](const pb::Vm& vm) -> json { return vm.spec().copy_lag_seconds(); }},
     {"to_trash", [](const pb::Vm& vm) -> json { return vm.has_trashing(); }},
     {"move_to", [](const pb::Vm& vm) -> json { return vm.move_to(); }},
     {"move", [](const pb::Vm& vm) -> json { return migration_json(vm); }},
@@ -185,10 +159,11 @@ const vm_key vm_keys[] = {
     {"runs_as", [](const pb::Vm& vm) -> json { return runs_as_json(vm); }},
     {"next_start", [](const pb::Vm& vm) -> json { return next_start_json(vm); }},
     {"disks", [](const pb::Vm& vm) -> json { return vm_disks_json(vm.disks()); }},
-    {"io", [](const pb::Vm& vm) -> json { return limits_json(vm.spec().io()); }},
-    {"devices", [](const pb::Vm& vm) -> json { return devices_json(vm); }},
+    {"devices",
+     [](const pb::Vm& vm) -> json {
+       return {{"reason", vm.devices_reason()}};
+     }},
     {"traces", [](const pb::Vm& vm) -> json { return array_of(vm.traces()); }},
-    {"base_image", [](const pb::Vm& vm) -> json { return vm.spec().image(); }},
     {"nics", [](const pb::Vm& vm) -> json { return nics_json(vm); }},
     {"publish", [](const pb::Vm& vm) -> json { return published_json(vm.spec().publish()); }},
     {"joining", [](const pb::Vm& vm) -> json { return array_of(vm.joining()); }},
@@ -196,40 +171,64 @@ const vm_key vm_keys[] = {
     {"disks_reason", [](const pb::Vm& vm) -> json { return vm.disks_reason(); }},
     {"reported_addresses",
      [](const pb::Vm& vm) -> json { return array_of(vm.reported_addresses()); }},
-    {"allow_dhcp_server", [](const pb::Vm& vm) -> json { return vm.spec().allows_dhcp_server(); }},
-    {"allow_router", [](const pb::Vm& vm) -> json { return vm.spec().allows_router(); }},
     {"revision", [](const pb::Vm& vm) -> json { return vm.meta().revision(); }},
     {"stack", [](const pb::Vm& vm) -> json { return vm.meta().stack(); }},
-    {"track_changes", [](const pb::Vm& vm) -> json { return vm.spec().tracks_changes(); }},
-    {"protected", [](const pb::Vm& vm) -> json { return vm.spec().is_protected(); }},
-    {"in_services", [](const pb::Vm& vm) -> json { return !vm.spec().out_of_services(); }},
-    {"disconnected", [](const pb::Vm& vm) -> json { return array_of(vm.spec().disconnected()); }},
     {"task",
-     [](const pb::Vm& vm)
-         -> json { return vm.workflow() == 0 ? json(nullptr) : json(vm.workflow()); }},
+     [](const pb::Vm& vm) -> json {
+       return vm.workflow() == 0 ? json(nullptr) : json(vm.workflow());
+     }},
     {"unaccepted",
-     [](const pb::Vm& vm)
-         -> json { return std::vector(vm.unaccepted().begin(), vm.unaccepted().end()); }},
+     [](const pb::Vm& vm) -> json {
+       return std::vector(vm.unaccepted().begin(), vm.unaccepted().end());
+     }},
 };
+
+struct vm_key : computed_key {
+  std::vector<const model::vm_setting*> settings = {};  // its value, or members of its value
+};
+
+const std::vector<vm_key>& vm_keys() {
+  static const auto all = [] {
+    std::vector<vm_key> out;
+    for (const auto& key : computed_keys) out.push_back({key});
+    for (const auto& setting : model::vm_settings()) {
+      const auto name = setting.json_key.substr(0, setting.json_key.find('.'));
+      if (name.empty()) continue;
+      if (!std::ranges::contains(out, name, &vm_key::name)) out.push_back({{name}});
+      std::ranges::find(out, name, &vm_key::name)->settings.push_back(&setting);
+    }
+    return out;
+  }();
+  return all;
+}
+
+json key_json(const pb::Vm& vm, const vm_key& key) {
+  auto out = key.value_of != nullptr ? key.value_of(vm) : json{};
+  for (const auto* setting : key.settings) {
+    const auto rest = setting->json_key.substr(key.name.size());
+    (rest.empty() ? out : out[std::string{rest.substr(1)}]) = setting_json(*setting, vm.spec());
+  }
+  return out;
+}
 
 /// Appends the keys directly, because inserting into an ordered object searches all earlier ones.
 json keys_json(const pb::Vm& vm, std::span<const vm_key> keys) {
   auto out = json::object();
   auto& members = out.get_ref<json::object_t&>();
   members.reserve(keys.size());
-  for (const auto& key : keys) members.emplace_back(key.name, key.value_of(vm));
+  for (const auto& key : keys) members.emplace_back(key.name, key_json(vm, key));
   return out;
 }
 
 }  // namespace
 
-json vm_json(const pb::Vm& vm) { return keys_json(vm, vm_keys); }
+json vm_json(const pb::Vm& vm) { return keys_json(vm, vm_keys()); }
 
 std::function<json(const pb::Vm&)> vm_renderer(const invocation* list) {
   if (list == nullptr || list->fields.empty()) return vm_json;
   const std::set<std::string_view> wanted(list->fields.begin(), list->fields.end());
   std::vector<vm_key> keys;
-  for (const auto& key : vm_keys)
+  for (const auto& key : vm_keys())
     if (wanted.contains(key.name)) keys.push_back(key);
   if (keys.size() != wanted.size()) return vm_json;  // the error lists all keys
   return [keys](const pb::Vm& vm) { return keys_json(vm, keys); };

@@ -211,15 +211,15 @@ std::string history_text(const google::protobuf::RepeatedPtrField<pb::VmEvent>& 
   return out;
 }
 
-void add_image_rows(const pb::VmSpec& spec, text_fields& f) {
-  f.add("image", spec.image());
-  if (spec.has_qemu()) {
-    f.add("kernel", spec.qemu().kernel());
-    f.add("initrd", spec.qemu().initrd());
-    f.add("append", spec.qemu().append());
-    f.add("disk image", spec.qemu().disk_image());
-    for (const auto& file : spec.qemu().backing_images()) f.add("backing image", file);
-  }
+/// Adds the lines of the settings in these groups that have a label.
+void add_labelled_settings(const pb::VmSpec& spec, std::initializer_list<std::string_view> groups,
+                           text_fields& f) {
+  for (const auto& setting : model::vm_settings())
+    if (!setting.label.empty() && std::ranges::contains(groups, setting.group))
+      f.add(std::string{setting.label}, setting_text(setting, spec));
+}
+
+void add_process_rows(const pb::VmSpec& spec, text_fields& f) {
   std::string command;
   for (const auto& word : spec.process().argv())
     command += (command.empty() ? "" : " ") + quote_word(word);
@@ -238,30 +238,24 @@ std::string ports_text(const google::protobuf::RepeatedPtrField<pb::PortForward>
   return out;
 }
 
-/// Adds the placement settings that differ from the defaults.
 void add_network_rows(const pb::Vm& vm, text_fields& f) {
   const auto& spec = vm.spec();
   f.add("address", address_line(vm));
   f.add("ipv6", addresses6_text(vm));
   f.add("guest reports", reported_addresses_text(vm));
   f.add("link down", down_links_text(vm));
-  for (const auto& network : spec.disconnected())
-    f.add("disconnected", "the NIC on " + printable(network));
   f.add("note", manual_address_note(vm));
-  f.add("may act as", spec.allows_router() && spec.allows_dhcp_server() ? "router, DHCP server"
-                      : spec.allows_router()                            ? "router"
-                      : spec.allows_dhcp_server()                       ? "DHCP server"
-                                                                        : "");
   f.add("mac", macs_text(vm));
   f.add("nic name", nic_names_text(vm));
   f.add("ports", ports_text(spec.ports()));
   f.add("published", published_text(spec.publish()));
+  add_labelled_settings(spec, {model::groups::networking}, f);
 }
 
+/// Adds the placement settings that differ from the defaults.
 void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields& f) {
   const auto& p = spec.placement();
   f.add("pinned to", p.node() == 0 ? "" : "node " + names.of(p.node()));
-  if (p.strategy() != pb::STRATEGY_MOST_AVAILABLE) f.add("strategy", strategy_name(p.strategy()));
   std::string requires_text;
   for (const auto& c : p.constraints())
     requires_text += (requires_text.empty() ? "" : " ") + quote_word(constraint_text(c));
@@ -269,12 +263,7 @@ void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields&
   if (const auto most = max_per_node_of(p); most != 0)
     f.add("anti-affinity", p.anti_affinity_group() + ", at most " + std::to_string(most) +
                                " per node" + (p.soft() ? ", if possible" : ""));
-  f.add("spread by", p.spread());
-  std::string after_text;
-  for (const auto& name : spec.after()) after_text += (after_text.empty() ? "" : ", ") + name;
-  f.add("starts after", after_text);
-  if (spec.has_priority() && spec.priority() != default_priority)
-    f.add("priority", std::to_string(spec.priority()));
+  add_labelled_settings(spec, {model::groups::placement}, f);
 }
 
 /// Lists the disks that are being attached to, detached from or enlarged in the running VM, and why
@@ -341,7 +330,6 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
   if (const auto lag = vm.spec().copy_lag_seconds(); lag != 0)
     f.add("replica lag",
           "up to " + std::to_string(lag) + " s; a failover can lose the writes of that period");
-  if (vm.spec().is_protected()) f.add("protection", "on");
   if (vm.workflow() != 0) f.add("locked by", "task " + std::to_string(vm.workflow()));
   for (const auto& flag : vm.unaccepted()) f.add("not accepted", printable(flag));
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0)
@@ -425,8 +413,10 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("next start", next_start_text(vm));
   add_disks(vm, names, f);
   add_devices(vm, f);
+  add_labelled_settings(spec, {model::groups::disks, model::groups::hardware}, f);
   add_policies(vm, names, f);
-  add_image_rows(spec, f);
+  add_labelled_settings(spec, {model::groups::host}, f);
+  add_process_rows(spec, f);
   f.add("warm start", warm_text(vm));
   f.add("tpm", tpm_text(vm));
   f.add("windows", windows_text(vm));
@@ -445,8 +435,8 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("health check", health_check_text(spec));
   f.add("restart", spec.has_restart() ? restart_text(spec.restart()) : "");
   f.add("stop timeout", std::to_string(stop_timeout_of(spec)) + " s");
-  for (const auto& setting : model::vm_settings())
-    if (!setting.label.empty()) f.add(std::string{setting.label}, setting_text(setting, spec));
+  add_labelled_settings(spec,
+                        {model::groups::start, model::groups::health, model::groups::login, ""}, f);
   if (vm.restarts() + vm.crashes() != 0)
     f.add("restarts", std::to_string(vm.restarts()) + " requested; failed " +
                           std::to_string(vm.crashes()) + (vm.crashes() == 1 ? " time" : " times"));

@@ -15,13 +15,6 @@
 #include "runtime/state/tables/required_permissions.hpp"
 
 namespace blixard::state {
-namespace {
-
-/// These only compete with other VMs, although they need a role in all tenants.
-constexpr auto harmless_flags =
-    std::to_array<std::string_view>({"--priority", "--port", "--publish"});
-
-}  // namespace
 
 void hold_until_accepted(const command_context& w, const pb::BackupReturn& request, pb::Vm& vm,
                          pb::Answer& answer) {
@@ -29,7 +22,7 @@ void hold_until_accepted(const command_context& w, const pb::BackupReturn& reque
   if (!request.copy().is_foreign() || request.accepts_host() || keeps_settings) return;
   for (const auto& setting : model::vm_settings())
     if (const auto& needs = setting.needs;
-        needs.role != pb::ROLE_NONE && std::ranges::count(harmless_flags, setting.flag) == 0 &&
+        needs.role != pb::ROLE_NONE && !needs.only_competes &&
         (needs.applies != nullptr ? needs.applies(vm.spec())
                                   : model::is_set(vm.spec(), setting.path())))
       vm.add_unaccepted(std::string{setting.flag});

@@ -28,7 +28,7 @@
 #include "messages/domain/vm_pending.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "runtime/base/text/names.hpp"
-#include "runtime/model/spec_fields.hpp"
+#include "runtime/model/vm_settings.hpp"
 #include "runtime/state/core/health.hpp"
 #include "runtime/state/core/level.hpp"
 #include "runtime/state/core/reasons.hpp"
@@ -188,10 +188,13 @@ bool check_same_backend(const spec& before, const spec& next, pb::Answer& answer
   return false;
 }
 
-bool is_read_at_every_boot(std::uint32_t field) noexcept {
-  return field == pb::FirstBoot::kHostnameFieldNumber ||
-         field == pb::FirstBoot::kSshKeysFieldNumber ||
-         field == pb::FirstBoot::kNetworkConfigFieldNumber;
+/// `field` is a field number in pb::FirstBoot.
+bool is_read_at_every_boot(std::uint32_t field) {
+  return std::ranges::any_of(model::vm_settings(), [&](const auto& setting) {
+    return setting.path().outer->number() == spec::kFirstBootFieldNumber &&
+           setting.change == model::effect::next_start &&
+           std::cmp_equal(setting.path().field->number(), field);
+  });
 }
 
 /// Records which SSH keys the guest must add and remove at its next boot

@@ -17,6 +17,7 @@
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/sha256.hpp"
+#include "runtime/model/vm_settings.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/placement/mobility.hpp"
@@ -74,13 +75,22 @@ std::uint32_t firmware_number(const pb::VmSpec& spec) {
   return static_cast<std::uint32_t>(is_uefi(spec) ? spec.firmware() : pb::FIRMWARE_BIOS);
 }
 
+/// Calls `f(setting, field of pb::SavedMemory)` for each setting with warm_rule::saved.
+template <class F>
+void each_saved_setting(F f) {
+  for (const auto& setting : model::vm_settings())
+    if (setting.warm == model::warm_rule::saved)
+      f(setting, pb::SavedMemory::descriptor()->FindFieldByName(std::string{setting.field}));
+}
+
 /// Returns WARM_SPEC_DIFFERS with the flags in which the VM differs from the VM whose memory was
 /// saved, or an empty reason. `itself` is true for the original VM and false for a clone.
+/// The state stores the flags, so their order and spelling must not change.
 reason warm_spec_mismatch(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself) {
   const auto& spec = vm.spec();
   auto out = make_reason(reason::WARM_SPEC_DIFFERS);
-  const auto require_same = [&](bool same, const char* flag) {
-    if (!same) out.add_names(flag);
+  const auto require_same = [&](bool same, std::string_view flag) {
+    if (!same) out.add_names(std::string{flag});
   };
   require_same(spec.vcpus() == memory.vcpus(), "--vcpus");
   require_same(spec.memory_bytes() == memory.memory_bytes(), "--memory");
@@ -93,8 +103,10 @@ reason warm_spec_mismatch(const pb::Vm& vm, const pb::SavedMemory& memory, bool 
   require_same(spec.qemu().append() == memory.append(), "--append");
   require_same(firmware_number(spec) == memory.firmware(), "--firmware");
   require_same(has_screen(spec) == memory.screen(), "--screen");
-  require_same(spec.watchdog() == memory.watchdog(), "--watchdog");
-  require_same(spec.returns_memory() == memory.returns_memory(), "--return-memory");
+  each_saved_setting([&](const auto& setting, const auto* saved) {
+    require_same(field_as_text(spec, setting.path().field) == field_as_text(memory, saved),
+                 setting.flag);
+  });
   require_same(std::ranges::equal(spec.cdroms(), memory.cdroms()), "--cdrom");
   require_same(spec.devices().empty(), "--device");
   require_same(!spec.tpm(), "--tpm");
@@ -237,8 +249,9 @@ bool record_memory_config(const command_context& w, pb::Image& image, pb::Answer
   }
   *memory.mutable_cdroms() = spec.cdroms();
   memory.set_screen(has_screen(spec));
-  memory.set_watchdog(spec.watchdog());
-  memory.set_returns_memory(spec.returns_memory());
+  each_saved_setting([&](const auto& setting, const auto* saved) {
+    set_from_text(memory, saved, field_as_text(spec, setting.path().field));
+  });
   memory.set_cpu(spec.cpu());
   memory.set_copies(spec.copies());
   memory.set_kernel(spec.qemu().kernel());
@@ -273,8 +286,10 @@ void inherit_from_saved_memory(const command_context& w, pb::VmSpec& spec, const
   if (spec.cpu().empty()) spec.set_cpu(memory.cpu());
   if (spec.copies() == 0) spec.set_copies(memory.copies());
   if (!spec.has_screen() && may_have_screen(spec)) spec.set_screen(memory.screen());
-  if (memory.watchdog()) spec.set_watchdog(true);
-  if (memory.returns_memory()) spec.set_returns_memory(true);
+  each_saved_setting([&](const auto& setting, const auto* saved) {
+    if (!model::is_set(spec, setting.path()))
+      set_from_text(spec, setting.path().field, field_as_text(memory, saved));
+  });
   if (spec.cdroms().empty() && is_of_same_tenant(spec, image))
     *spec.mutable_cdroms() = memory.cdroms();
   const auto nic_specs = nic_specs_of(spec, &image);

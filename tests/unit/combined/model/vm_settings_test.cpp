@@ -8,9 +8,14 @@
 #include <set>
 
 #include "messages/domain/vm_pending.hpp"
+#include "messages/domain/vm_warm.hpp"
 #include "runtime/api/routes.hpp"
+#include "runtime/cli/commands/imports/libvirt_domain.hpp"
 #include "runtime/cli/commands/vm/same_vm.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/format.hpp"
+#include "runtime/network/plan/desired_state.hpp"
+#include "tests/unit/combined/model/applied_stacks.hpp"
 #include "tests/unit/combined/model/setting_examples.hpp"
 #include "tests/unit/combined/model/typed_commands.hpp"
 
@@ -19,6 +24,7 @@ namespace {
 
 using ::testing::Contains;
 using ::testing::ElementsAre;
+using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
 std::vector<std::string> values_of(const vm_setting& s, const pb::VmSpec& spec) {
@@ -117,22 +123,133 @@ TEST(vm_settings, an_invalid_value_is_refused_with_the_flag_in_the_details) {
   }
 }
 
-TEST(vm_settings, a_setting_with_a_label_is_shown_unless_it_has_its_default) {
+std::string shown_text(const pb::Answer& answer) {
+  cli::command_result r;
+  r.answer = std::make_shared<pb::Answer>(answer);
+  return cli::render_text(r, *cli::parse_command(*cli::split_words("vm show db")));
+}
+
+TEST(vm_settings, vm_show_has_every_setting_in_its_text_and_its_json) {
   for (const auto& s : vm_settings()) {
+    SCOPED_TRACE(s.flag);
+    const auto with = typed_commands{}.type(create_without(s, typed(s)) + " --stopped");
+    const auto without = typed_commands{}.type(create_without(s) + " --stopped");
+    EXPECT_NE(cli::vm_json(with.vm()), cli::vm_json(without.vm())) << "the row needs a json_key";
+    if (s.flag == "--replicas") continue;  // the disk's line has them once the VM is placed
+    EXPECT_NE(shown_text(with), shown_text(without)) << "the row needs a label";
     if (s.label.empty()) continue;
-    typed_commands cluster;
-    const auto shown_after = [&cluster](const std::string& line) {
-      cli::command_result r;
-      r.answer = std::make_shared<pb::Answer>(cluster.type(line));
-      return cli::render_text(r, *cli::parse_command(*cli::split_words("vm show db")));
-    };
-    EXPECT_FALSE(shown_after(create_without(s)).contains(s.label));
-    cluster.f.observe("db", pb::PHASE_RUNNING);
-    const auto start = s.change == effect::next_start ? "\nnext start +" : "\n";
-    EXPECT_THAT(shown_after("vm set db" + typed(s)),
-                ::testing::ContainsRegex(start + std::string{s.label}));
+    const auto line = "\n" + std::string{s.label} + "  ";
+    EXPECT_THAT(shown_text(with), HasSubstr(line));
+    EXPECT_FALSE(shown_text(without).contains(line)) << "the default has no line";
   }
 }
+
+TEST(vm_settings, a_pending_change_of_a_setting_with_a_label_is_shown) {
+  for (const auto& s : vm_settings()) {
+    if (s.label.empty() || s.change != effect::next_start) continue;
+    typed_commands cluster;
+    cluster.type(create_without(s));
+    cluster.f.observe("db", pb::PHASE_RUNNING);
+    const auto answer = cluster.type("vm set db" + typed(s));
+    EXPECT_THAT(shown_text(answer),
+                ::testing::ContainsRegex("\nnext start +" + std::string{s.label}));
+    EXPECT_TRUE(cli::vm_json(answer.vm())["next_start"].contains(s.api_name())) << s.flag;
+  }
+}
+
+TEST(vm_settings, an_event_names_the_changed_settings_and_their_amounts) {
+  typed_commands cluster;
+  cluster.type("vm create db --backend qemu --disk 1G --stopped");
+  cluster.type("vm set db --memory 1G --stop-timeout 7 --watchdog --iops 5 --ttl 1m --after word");
+  EXPECT_THAT(cluster.f.vm("db").events().rbegin()->text(),
+              "changed memory from 256M to 1G, stop timeout from 90 s to 7 s, start order, "
+              "watchdog, disk limits, time to live from never to 60 s");
+}
+
+TEST(vm_settings, an_export_has_a_setting_or_reports_it_as_lost) {
+  const auto domain_of = [](const pb::Vm& vm) {
+    return cli::libvirt_domain_of(vm, {.disks = {{}}, .seed = {}, .variables = {}});
+  };
+  // These decide only what the exported files contain.
+  const std::set<std::string_view> in_files{"--disk", "--image", "--backend", "--new-tpm"};
+  for (const auto& s : vm_settings()) {
+    if (in_files.contains(s.flag) || s.group == groups::login) continue;
+    SCOPED_TRACE(s.flag);
+    const auto with = typed_commands{}.type(create_without(s, typed(s)) + " --stopped").vm();
+    const auto without = typed_commands{}.type(create_without(s) + " --stopped").vm();
+    const auto key = s.group == groups::health ? "health" : s.api_name();
+    if (s.is_exported)
+      EXPECT_NE(domain_of(with), domain_of(without));
+    else
+      EXPECT_THAT(cli::lost_in_libvirt(with), Contains("the setting '" + key + "'"));
+  }
+}
+
+TEST(vm_settings, hosts_notice_every_change_of_a_network_setting) {
+  for (const auto& s : vm_settings()) {
+    if (s.group != groups::networking) continue;
+    typed_commands cluster;
+    cluster.type(create_without(s) + " --stopped");
+    network::desired_state host{node_id{1}};
+    const auto advance = [&] {
+      return host.advance(cluster.f.sm.for_hosts(), [](const auto*, const auto*) {});
+    };
+    advance();
+    ASSERT_EQ(cluster.type("vm set db" + typed(s)).message(), "") << s.flag;
+    EXPECT_NE(advance(), network::state_change::none) << s.flag << ": see network_fields()";
+  }
+}
+
+// ---------------------------------------------------------------- warm starts
+
+/// Creates the VM `db` with the command, and saves its memory as the snapshot `db@warm`.
+void save_memory_of(typed_commands& cluster, const std::string& create) {
+  ASSERT_EQ(cluster.type(create).message(), "");
+  cluster.f.observe("db", pb::PHASE_RUNNING);
+  const auto vm = cluster.f.vm("db");
+  const auto file = [](char hash) { return "{ hash: '" + std::string(32, hash) + "' bytes: 9 } "; };
+  auto command = from_text<pb::Command>(
+      "image_add { image { name: 'db@warm' firmware: FIRMWARE_NONE files " + file('d') +
+      "memory_files " + file('r') + "memory_files " + file('s') +
+      "source { tenant: 'default' vm: 'db' vm_id: " + std::to_string(vm.id()) +
+      " } memory { vcpus: 1 memory_bytes: 268435456 prepared: true } } }");
+  command.mutable_image_add()->set_node(vm.node());
+  auto& disk = *command.mutable_image_add()->mutable_image()->mutable_files(0);
+  disk.set_disk_bytes(GiB);
+  disk.set_format("raw");
+  ASSERT_EQ(cluster.f.run(command).message(), "");
+}
+
+TEST(vm_settings, a_clone_with_another_value_starts_cold_unless_the_row_allows_it) {
+  for (const auto& s : vm_settings()) {
+    if (s.warm == warm_rule::may_differ || s.change == effect::immediately ||
+        s.group == groups::placement || s.backend == backend_rule::selects_process)
+      continue;
+    SCOPED_TRACE(s.flag);
+    typed_commands cluster;
+    save_memory_of(cluster, create_without(s));
+    const auto clone = cluster.type("vm create job --image db@warm" + typed(s));
+    ASSERT_EQ(clone.message(), "");
+    EXPECT_THAT(clone.vm().warm().why().names(), Contains(HasSubstr(std::string{s.flag})))
+        << "the row needs a warm_rule";
+  }
+}
+
+TEST(vm_settings, a_clone_inherits_a_saved_setting_and_its_stack_leaves_that_alone) {
+  for (const auto& s : vm_settings()) {
+    if (s.warm != warm_rule::saved) continue;
+    SCOPED_TRACE(s.flag);
+    applied_stacks cluster;
+    save_memory_of(cluster, create_without(s, typed(s)));
+    for (int run = 0; run < 2; ++run)
+      cluster.stack("apply", "stack: jobs\nvms: {job: {image: db@warm, state: stopped}}");
+    const auto clone = cluster.f.vm("job");
+    EXPECT_EQ(values_of(s, clone.spec()), values_of(s, cluster.f.vm("db").spec()));
+    EXPECT_TRUE(should_start_warm(clone));
+  }
+}
+
+// ---------------------------------------------------------------- changes
 
 /// Changes the setting of a running VM, and returns when the change takes effect.
 std::set<effect> observed_effect(const vm_setting& s) {
