@@ -15,6 +15,9 @@ constexpr std::uint64_t step_scan_ns = 400'000'000;
 /// After this time, an entry or a request counts as lost.
 constexpr std::uint64_t step_entry_timeout_ns = 500'000'000;
 constexpr std::uint64_t step_request_timeout_ns = 3'000'000'000;
+/// Raft refuses a removal while another voter is away, which may only be restarting. The step
+/// cannot be cancelled, so it does not wait for longer.
+constexpr std::uint64_t removal_patience_ns = 30'000'000'000;
 
 slice advance_command(pb::WorkflowAdvance entry, std::int64_t unix_ms) {
   pb::Command c;
@@ -71,6 +74,11 @@ slice workflow_controller::answered(const state::machine& m, request_id id,
     if (answer.has_job()) step.is_started = true;
     if (static_cast<errc>(answer.error()) == errc::not_found) step.is_started = false;
     auto entry = state::outcome_of_request(m.contents(), at, answer);
+    if (at.step->kind() == pb::TaskStep::LEAVE &&
+        static_cast<errc>(answer.error()) == errc::invalid_state) {
+      if (!step.refused_ns) step.refused_ns = step.asked_ns;
+      if (step.asked_ns - *step.refused_ns < removal_patience_ns) entry.reset();
+    }
     if (entry || answer.error() != 0) step.next_ns += step_entry_timeout_ns;
     return entry ? advance_command(std::move(*entry), unix_ms) : slice{};
   }

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -50,6 +51,7 @@ class workflow_controller {
     std::uint64_t next_ns = 0;
     request_id request;  // the unanswered one, or 0
     std::uint64_t asked_ns = 0;
+    std::optional<std::uint64_t> refused_ns;  // when Raft first refused a removal
     bool is_started = false;
   };
 

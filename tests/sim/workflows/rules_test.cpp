@@ -288,6 +288,18 @@ TEST_F(workflow_rules_test, a_vm_that_cannot_leave_after_all_makes_a_removal_fai
   EXPECT_FALSE(f.node(1).removed());
 }
 
+TEST_F(workflow_rules_test, a_removal_waits_half_a_minute_for_an_absent_voter) {
+  for (const bool does_return : {false, true}) {
+    const auto id = start("removal: 4").index();
+    is_voter_away = true;
+    for (int seconds = 0; seconds < 25; ++seconds) step();
+    ASSERT_TRUE(is_running(id));
+    is_voter_away = !does_return;
+    EXPECT_EQ(run_to_end(id).state(), does_return ? pb::Task::DONE : pb::Task::FAILED);
+    EXPECT_EQ(f.node(4).removed(), does_return);
+  }
+}
+
 TEST_F(workflow_rules_test, a_cancelled_removal_ends_only_a_drain_that_it_has_begun) {
   for (const bool was_drained : {false, true}) {
     if (was_drained) must("node_drain { node: 1 drain: true }");

@@ -41,6 +41,7 @@ struct workflow_cluster : modelled_hosts {
   std::map<std::string, errc> failing_backups;  // by VM
   bool loses_messages = false;
   bool are_nodes_busy = false;  // they start no job
+  bool is_voter_away = false;   // so that Raft refuses a removal
 
   void SetUp() override {
     add_hosts(4);
@@ -154,6 +155,10 @@ struct workflow_cluster : modelled_hosts {
 
   pb::Answer serve(const consensus::step_request& request) {
     pb::Answer out;
+    if (request.kind == frame_kind::admin && is_voter_away) {
+      refuse(out, errc::invalid_state, "there would be no majority");
+      return out;
+    }
     if (pb::AdminRequest admin; request.kind == frame_kind::admin && parse(admin, request.body)) {
       const auto change = from_text<pb::ConfChange>(
           "changes { op: CONF_REMOVE node: " + std::to_string(admin.remove()) + " }");
