@@ -326,6 +326,16 @@ TEST_F(workflow_rules_test, a_dead_node_with_a_last_replica_is_not_removed) {
   EXPECT_EQ(code_of(try_as("bob")), errc::permission_denied);
 }
 
+TEST_F(workflow_rules_test, a_dead_node_with_the_only_file_of_a_snapshot_is_not_removed) {
+  ASSERT_EQ(f.run(snapshot_of("web", "web@new", 1)).message(), "");
+  take_down(1, 1000);
+  run_for(60);
+  EXPECT_THAT(start("removal: 1").message(),
+              ::testing::EndsWith("has the only files of the snapshot web@new"));
+  must("image_files { incarnation: 1 node: 2 here: '" + hash_for("web@new", "") + "' }");
+  EXPECT_THAT(start("removal: 1").message(), ::testing::Not(HasSubstr("snapshot")));
+}
+
 TEST_F(workflow_rules_test, a_removal_does_not_wait_for_replicas_that_have_no_other_place) {
   create_with_disk("three", 2, "copies: 3");
   const auto replicas = replicas_of("three");

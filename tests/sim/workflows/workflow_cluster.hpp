@@ -100,7 +100,6 @@ struct workflow_cluster : modelled_hosts {
     return task(id);
   }
 
- private:
   static std::string hash_for(const std::string& image, const std::string& disk) {
     return (image + "/" + disk + std::string(32, 'h')).substr(0, 32);
   }
@@ -123,6 +122,8 @@ struct workflow_cluster : modelled_hosts {
     }
     return c;
   }
+
+ private:
   [[nodiscard]] pb::Command backup_of(const pb::BackupFetch& fetch, std::uint64_t task_id) const {
     auto c = from_text<pb::Command>(
         "backup_return { create { spec { disk_bytes: 1048576 } } image { files { format: 'raw' "

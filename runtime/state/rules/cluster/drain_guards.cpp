@@ -44,6 +44,19 @@ bool has_last_replica(const inventory& in, const pb::Vm& vm, node_id node) {
   });
 }
 
+bool has_only_file(const inventory& in, const pb::Image& snapshot, node_id node) {
+  const auto is_other_member = [&](std::uint64_t id) {
+    const auto* holder = in.find(node_id{id});
+    return id != node.value() && holder != nullptr && !holder->info->removed();
+  };
+  const auto is_only_here = [&](const pb::ImageFile& file) {
+    return std::ranges::contains(file.nodes(), node.value()) &&
+           std::ranges::none_of(file.nodes(), is_other_member);
+  };
+  return std::ranges::any_of(snapshot.files(), is_only_here) ||
+         std::ranges::any_of(snapshot.memory_files(), is_only_here);
+}
+
 std::string name_with_tenant(const pb::Vm& vm) {
   return describe::with_tenant(vm.spec().tenant(), vm.spec().name());
 }
@@ -103,6 +116,11 @@ std::optional<error> obstacle_to_removal(const machine::tables& t, node_id node)
     if (const auto vm = as_stopped_vm(*i.message); has_last_replica(in, vm, node))
       deleted.add(name_with_tenant(vm));
   });
+  name_list snapshots;
+  std::get<image_table>(t.all).items().for_each([&](const image_table::item& i) {
+    if (i.message->has_source() && !i.message->passing() && has_only_file(in, *i.message, node))
+      snapshots.add(i.message->name());
+  });
   std::string text;
   const auto add = [&text](const std::string& what, const name_list& names) {
     if (!names.empty()) text += (text.empty() ? " " : ", and ") + what + names.text();
@@ -111,6 +129,7 @@ std::optional<error> obstacle_to_removal(const machine::tables& t, node_id node)
   add("has the saved memory of ", suspended);
   add("has the last usable replica of ", replicas);
   add("has the last usable replica of the deleted ", deleted);
+  add("has the only files of the snapshot ", snapshots);
   if (text.empty()) return std::nullopt;
   return make_error(errc::invalid_state, "node " + to_string(node) + text,
                     "`cluster plan --drain " + to_string(node) +
