@@ -82,14 +82,9 @@ struct loop::impl {
   int sleep();
   int poll_events(int timeout_ms);
   void arm_timer() noexcept;
-  std::uint64_t time_to_next_timer() const noexcept;
   void dispatch(int count) noexcept;
   void run_tasks() noexcept;
   void run_hooks() noexcept;
-  void update_idle_gap(std::uint64_t gap_ns) noexcept;
-  [[nodiscard]] bool worth_spinning() const noexcept {
-    return config.spin_ns != 0 && idle_gap_ns < config.spin_ns;
-  }
 
   const loop_config config;
   int epoll_fd = -1;
@@ -113,8 +108,7 @@ struct loop::impl {
   std::vector<turn_hook*> hooks;
   timer_queue timers;
   std::uint64_t now = 0;
-  std::uint64_t armed_ns = never;        // when timer_fd expires
-  std::uint64_t idle_gap_ns = ns_per_s;  // smoothed wait for work; starts high, meaning idle
+  std::uint64_t armed_ns = never;  // when timer_fd expires
   routing::counter turns, tasks, sleeps;
 };
 
@@ -179,32 +173,15 @@ void loop::impl::turn(bool may_sleep) {
   turns.add();
 }
 
-// Fetches events. Does not block if work is pending; otherwise spins for a while, if that is
-// worthwhile, and then sleeps.
+// Fetches events. Does not block if work is pending.
 int loop::impl::wait(bool may_sleep) {
-  const std::uint64_t began = monotonic_ns();
-  now = began;
-  const std::uint64_t limit = time_to_next_timer();
-  const bool work = !may_sleep || local_head != nullptr || limit == 0 ||
+  now = monotonic_ns();
+  const auto due = timers.next_due();
+  const bool work = !may_sleep || local_head != nullptr || (due && *due <= now) ||
                     posted.load(std::memory_order_relaxed) != nullptr;
   if (work) return poll_events(0);
-  int count = 0;
-  if (worth_spinning()) {
-    const std::uint64_t until = began + std::min(config.spin_ns, limit);
-    do {
-      count = poll_events(0);
-      now = monotonic_ns();
-    } while (count == 0 && posted.load(std::memory_order_relaxed) == nullptr && now < until &&
-             !stopping.load(std::memory_order_relaxed));
-    if (count != 0 || posted.load(std::memory_order_relaxed) != nullptr) {
-      update_idle_gap(now - began);
-      return count;
-    }
-    if (limit <= config.spin_ns) return 0;  // the timer is due
-  }
-  count = sleep();
+  const int count = sleep();
   now = monotonic_ns();
-  update_idle_gap(now - began);
   return count;
 }
 
@@ -242,12 +219,6 @@ void loop::impl::arm_timer() noexcept {
   CHECK_EQ(::timerfd_settime(timer_fd, TFD_TIMER_ABSTIME, &t, nullptr), 0);
 }
 
-std::uint64_t loop::impl::time_to_next_timer() const noexcept {
-  const auto due = timers.next_due();
-  if (!due) return ~std::uint64_t{0};
-  return *due > now ? *due - now : 0;
-}
-
 void loop::impl::dispatch(int count) noexcept {
   for (int i = 0; i < count; ++i) {
     const auto& e = events[static_cast<std::size_t>(i)];
@@ -281,12 +252,6 @@ void loop::impl::run_hooks() noexcept {
   for (std::size_t i = 0; i < hooks.size(); ++i)
     if (hooks[i] != nullptr) hooks[i]->end_of_turn();
   std::erase(hooks, nullptr);
-}
-
-// Updates the smoothed wait for work. One long pause stops the spinning immediately; it takes
-// several short ones to start it again.
-void loop::impl::update_idle_gap(std::uint64_t gap_ns) noexcept {
-  idle_gap_ns = (idle_gap_ns * 7 + std::min(gap_ns, ns_per_s)) / 8;
 }
 
 loop::loop(loop_config config) : impl_(std::make_unique<impl>(config)) {}

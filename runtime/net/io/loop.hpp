@@ -11,9 +11,8 @@
 // Waking: other threads post tasks to a lock-free stack. They write to an eventfd only if the loop
 // is asleep in epoll, and only once per batch.
 //
-// Spinning: if work has recently arrived at short intervals, the loop polls for up to `spin_ns`
-// before it sleeps, because a wake-up through the kernel costs 25–50 µs. An idle loop does not
-// spin.
+// The loop does not poll before it sleeps. That helps only if it has a core to itself; otherwise a
+// round trip takes 1.4 times as long with 20 µs of polling, and 2.2 times as long with 50 µs.
 //
 // The loop does not depend on CAF: an actor is hosted by wrapping it in a `loop_task`.
 #pragma once
@@ -72,10 +71,6 @@ class turn_hook {
 };
 
 struct loop_config {
-  // Maximum time to poll before sleeping, used while work arrives at shorter intervals than this; 0
-  // disables spinning. Spinning helps only if the loop has a core to itself. Otherwise a round trip
-  // takes 1.4 times as long with 20 us, and 2.2 times as long with 50 us.
-  std::uint64_t spin_ns = 0;
   // Maximum number of tasks to run before the sockets are polled again.
   std::size_t tasks_per_turn = 1024;
 };

@@ -47,8 +47,8 @@ frame_ptr make_frame(std::size_t body_bytes, priority cls, request_id request = 
 using tls_ptr = std::shared_ptr<tls_credentials>;
 
 struct bench_node final : transport_handler {
-  bench_node(std::uint64_t id, std::uint64_t spin_ns, tls_ptr tls)
-      : io{{.spin_ns = spin_ns}}, self(id), net(io, pool, *this, config(std::move(tls))) {
+  bench_node(std::uint64_t id, tls_ptr tls)
+      : self(id), net(io, pool, *this, config(std::move(tls))) {
     where = *net.listen();
   }
   transport_config config(tls_ptr tls) const {
@@ -71,11 +71,10 @@ struct bench_node final : transport_handler {
 
 // Two connected nodes. The second node's loop runs on a separate thread.
 struct node_pair {
-  explicit node_pair(std::uint64_t spin_ns) : node_pair(spin_ns, nullptr, nullptr) {}
+  node_pair() : node_pair(nullptr, nullptr) {}
   explicit node_pair(const test::test_authority& ca)
-      : node_pair(0, test::credentials_of(ca, ca.node(1)), test::credentials_of(ca, ca.node(2))) {}
-  node_pair(std::uint64_t spin_ns, tls_ptr one, tls_ptr two)
-      : near(1, spin_ns, std::move(one)), far(2, spin_ns, std::move(two)) {
+      : node_pair(test::credentials_of(ca, ca.node(1)), test::credentials_of(ca, ca.node(2))) {}
+  node_pair(tls_ptr one, tls_ptr two) : near(1, std::move(one)), far(2, std::move(two)) {
     near.net.set_peer(node_id{2}, far.where);
     far.net.set_peer(node_id{1}, near.where);
     near.on_read = far.on_read = [](auto&&, auto&&) {};
@@ -134,16 +133,10 @@ void round_trip_tls(benchmark::State& state) {
 BENCHMARK(round_trip_tls)->UseRealTime()->Unit(benchmark::kMillisecond);
 
 void round_trip_hot(benchmark::State& state) {
-  node_pair c{static_cast<std::uint64_t>(state.range(0))};
+  node_pair c;
   round_trips_of(state, c);
 }
-BENCHMARK(round_trip_hot)
-    ->ArgName("spin_ns")
-    ->Arg(0)
-    ->Arg(20'000)
-    ->Arg(50'000)
-    ->UseRealTime()
-    ->Unit(benchmark::kMillisecond);
+BENCHMARK(round_trip_hot)->UseRealTime()->Unit(benchmark::kMillisecond);
 
 constexpr int window = 1024;
 constexpr int burst = 32 * 1024;
@@ -208,7 +201,7 @@ BENCHMARK(pipelined_tls)
     ->Unit(benchmark::kMillisecond);
 
 void pipelined_hot(benchmark::State& state) {
-  node_pair c{0};
+  node_pair c;
   pipeline_of(state, c);
 }
 BENCHMARK(pipelined_hot)

@@ -59,13 +59,11 @@ TEST(loop, stop_before_run_returns_after_the_queued_tasks) {
 }
 
 // Every task runs exactly once, in the order in which its thread posted it, whether the loop is
-// sleeping, spinning or busy. This targets the race between sleeping and waking: a lost wake-up
+// sleeping or busy. This targets the race between sleeping and waking: a lost wake-up
 // would hang the test.
-class posts_from_threads : public ::testing::TestWithParam<std::uint64_t> {};
-
-TEST_P(posts_from_threads, arrive_once_and_in_each_threads_order) {
+TEST(loop, posts_from_threads_arrive_once_and_in_each_threads_order) {
   constexpr int threads = 3, per_thread = 20'000;
-  loop l{{.spin_ns = GetParam()}};
+  loop l;
   std::array<std::vector<int>, threads> seen;
   int total = 0;
   std::thread runner{[&] { l.run(); }};
@@ -93,10 +91,8 @@ TEST_P(posts_from_threads, arrive_once_and_in_each_threads_order) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(loop, posts_from_threads, ::testing::Values(0, 50'000));
-
 TEST(loop, one_ping_at_a_time_between_two_threads_never_gets_lost) {
-  loop a{{.spin_ns = 0}}, b{{.spin_ns = 0}};
+  loop a, b;
   constexpr int rounds = 5'000;
   int left = rounds;
   struct ping final : loop_task {
@@ -127,7 +123,7 @@ TEST(loop, one_ping_at_a_time_between_two_threads_never_gets_lost) {
 }
 
 TEST(loop, posts_from_the_loop_thread_need_no_wake_up) {
-  loop l{{.spin_ns = 0}};
+  loop l;
   // The loop posts to itself and is therefore awake, so no wake-up is needed.
   int ran = 0;
   l.post([&] {
@@ -280,7 +276,7 @@ TEST(loop, hooks_run_in_order_and_may_remove_each_other) {
 
 // Counts the loop's turns instead of measuring CPU time.
 TEST(loop, an_idle_loop_sleeps_instead_of_spinning) {
-  loop l{{.spin_ns = 100'000}};
+  loop l;
   run_for(l, 50 * ms);
   EXPECT_LE(l.stats().turns, 10u);
 }
