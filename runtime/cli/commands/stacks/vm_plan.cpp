@@ -136,7 +136,7 @@ class vm_planner {
     for (const char* key : {"kernel", "initrd", "append", "tpm", "os", "hardware", "stop_timeout"})
       if (is_clone && is_omitted(key)) keep(key);
     const bool has_memory = image != nullptr && image->has_memory();
-    for (const char* key : {"vcpus", "memory", "cpu"})
+    for (const char* key : {"vcpus", "memory", "cpu", "cdrom"})
       if (has_memory && is_omitted(key)) keep(key);
     for (const auto& key : section_of(pb::ObjectRef::VM).keys)
       if (has_memory && key.of_vm != nullptr && key.of_vm->warm == model::warm_rule::saved &&

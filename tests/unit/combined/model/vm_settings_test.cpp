@@ -237,7 +237,7 @@ TEST(vm_settings, a_clone_with_another_value_starts_cold_unless_the_row_allows_i
 
 TEST(vm_settings, a_clone_inherits_a_saved_setting_and_its_stack_leaves_that_alone) {
   for (const auto& s : vm_settings()) {
-    if (s.warm != warm_rule::saved) continue;
+    if (s.warm != warm_rule::saved && s.flag != "--cdrom") continue;
     SCOPED_TRACE(s.flag);
     applied_stacks cluster;
     save_memory_of(cluster, create_without(s, typed(s)));
