@@ -98,7 +98,7 @@ expectation expectation_of(std::span<const anomaly> all, std::uint64_t range) no
 
 /// An unreadable block cannot show that it is unchanged, so the change map has to.
 bool may_repair(repair fix, expectation stored, block_sum has, block_sum gets) noexcept {
-  if (!fix.accepts(gets) || (fix.is_from_record && stored.is_written)) return false;
+  if (!fix.accepts(gets) || (fix.is_void_if_written && stored.is_written)) return false;
   if (fix.damaged != unreadable_sum) return fix.damaged == any_content || fix.damaged == has;
   return stored.required() == gets || (stored.required() == 0 && fix.intact == 0);
 }
@@ -106,7 +106,8 @@ bool may_repair(repair fix, expectation stored, block_sum has, block_sum gets) n
 std::optional<repair> repair_for(const anomaly& found) noexcept {
   if (!found.is_damage()) return {};
   if (found.sum != unreadable_sum && injected(replication_bug::copies_unchecked)) return {};
-  return repair{found.sum, found.stored.required()};
+  const auto intact = found.stored.required();
+  return repair{found.sum, intact, intact != 0};
 }
 
 std::optional<repair> repair_for(const difference& recorded) noexcept {

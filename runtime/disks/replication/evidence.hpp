@@ -33,8 +33,9 @@ struct repair {
   /// rewritten.
   block_sum damaged = unreadable_sum;
   block_sum intact = 0;  // the source must have this one, unless it is 0
-  /// It rests on an earlier verdict. A later write voids that, even if it equals the damage.
-  bool is_from_record = false;
+  /// It restores a stored checksum's version, possibly long after the damage was found. A later
+  /// write voids it, even one that equals the damage.
+  bool is_void_if_written = false;
 
   [[nodiscard]] bool accepts(block_sum source) const noexcept {
     return intact == 0 || intact == source;

@@ -93,6 +93,15 @@ TEST(evidence, an_old_version_replaces_an_unreadable_block_only_while_it_is_prov
   EXPECT_FALSE(may_repair({rot, good}, {}, newer, good));
 }
 
+TEST(evidence, a_write_voids_a_waiting_repair_even_if_it_equals_the_damage) {
+  for (const auto fix : {repair_for(anomaly{0, rot, {good, true}}),
+                         repair_for(difference{0, 0, rot, good, local_id})}) {
+    ASSERT_TRUE(fix);
+    EXPECT_TRUE(may_repair(*fix, {good, true}, rot, good));
+    EXPECT_FALSE(may_repair(*fix, {.is_written = true}, rot, good));
+  }
+}
+
 TEST(evidence, a_stamp_proves_a_record_if_it_is_complete_and_as_new) {
   EXPECT_TRUE(proves(complete_stamp(5), {.stamp = 5}));
   EXPECT_TRUE(proves(complete_stamp(6), {.stamp = 5}));
@@ -106,13 +115,13 @@ TEST(evidence, a_source_is_repaired_if_it_is_unreadable_or_a_checksum_proves_the
   using terms = std::optional<std::tuple<block_sum, block_sum, bool>>;
   const auto terms_for = [](const auto& flaw) -> terms {
     return repair_for(flaw).transform([](repair fix) {
-      return std::tuple{fix.damaged, fix.intact, fix.is_from_record};
+      return std::tuple{fix.damaged, fix.intact, fix.is_void_if_written};
     });
   };
-  EXPECT_EQ(terms_for(anomaly{0, rot, {good, true}}), terms({rot, good, false}));
+  EXPECT_EQ(terms_for(anomaly{0, rot, {good, true}}), terms({rot, good, true}));
   EXPECT_EQ(terms_for(anomaly{0, rot, {good, false}}), terms{});
   EXPECT_EQ(terms_for(anomaly{0, newer, {.is_written = true}}), terms{});
-  EXPECT_EQ(terms_for(anomaly{0, unreadable_sum, {good, true}}), terms({0, good, false}));
+  EXPECT_EQ(terms_for(anomaly{0, unreadable_sum, {good, true}}), terms({0, good, true}));
   EXPECT_EQ(terms_for(anomaly{0, unreadable_sum, {good, false}}), terms({0, 0, false}));
   EXPECT_EQ(terms_for(difference{0, 0, rot, good, local_id}), terms({rot, good, true}));
   EXPECT_EQ(terms_for(difference{0, 0, rot, good, local_id, true}), terms{}) << "outvoted";
