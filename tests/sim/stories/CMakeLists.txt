@@ -28,7 +28,7 @@ if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   blixard_with_injected_bugs(injected_stories blixard_stories)
   add_executable(blixard-stories-mutants ${BLIXARD_EMPTY_SOURCE})
   target_link_libraries(blixard-stories-mutants PRIVATE injected_stories injected_cluster)
-  foreach(name spoils_before_reading copies_unchecked doubts_not_saved verdict_ignored majority_ignored
+  foreach(name spoils_before_reading copies_unchecked doubts_not_saved majority_ignored
       related_replicas_vote dropped_unread healthy_disks_reset lost_drive_ignored deleted_before_rollback)
     blixard_add_test(stories_mutants.${name} COMMAND blixard-stories-mutants --mutant ${name} FULL TIMEOUT 3600)
   endforeach()
@@ -39,4 +39,10 @@ if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   blixard_add_test(stories_kept_copy COMMAND blixard-stories --replay ${longer_story} FULL)
   blixard_add_test(stories_mutants.kept_copy_overwritten FULL
     COMMAND blixard-stories-mutants --mutant kept_copy_overwritten --replay ${longer_story})
+  # A verdict lasts only if no good version was within reach. The write then voids the checksum.
+  string(JOIN ", " verdict_story "1x3 stopped verified" "rot on n1" "rot on n4" "n2 is away during the next event"
+    "disk verify v" "vm start v" "the guest writes a part of the block" "disk verify v" "vm migrate v --cold --to n1")
+  blixard_add_test(stories_verdict_outlasts_checksum COMMAND blixard-stories --replay ${verdict_story} FULL)
+  blixard_add_test(stories_mutants.verdict_ignored FULL
+    COMMAND blixard-stories-mutants --mutant verdict_ignored --replay ${verdict_story})
 endif()
