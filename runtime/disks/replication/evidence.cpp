@@ -149,6 +149,10 @@ verdict judge(const block_versions& seen, const decision& d) {
     const bool has_excluded = std::ssize(left) + unreadable < std::ssize(seen.all);
     return {has_excluded ? basis::record : basis::agreement, left.front().sum};
   }
+  // While both versions of a verdict exist, no write explains a third one.
+  for (const auto& one : recorded)
+    if (holders_of(one.first) != 0 && std::ranges::contains(left, one.second, &version::sum))
+      return {basis::record, one.second};
   const auto voted = vote(left, d);
   const bool doubts_local =
       left.front().node != seen.all.front().node || holders_of(seen.doubted) != 0;

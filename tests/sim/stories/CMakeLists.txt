@@ -16,6 +16,8 @@ blixard_add_test(stories_returning_replica_of_two_disks COMMAND blixard-stories
   --replay "2x2 running, step 0 of a live move, n3 is away, a bad sector on n1")
 blixard_add_test(stories_write_voids_waiting_repair COMMAND blixard-stories
   --replay "1x3 running verified, rot on n4, rot on n2, n1 is away, the guest writes what the rot has left")
+blixard_add_test(stories_rot_after_a_majority COMMAND blixard-stories
+  --replay "1x3 running, rot on n2, disk verify v, rot on n1, disk verify v --repair")
 
 if(BLIXARD_ALL_TESTS AND BLIXARD_PROFILE STREQUAL release)
   foreach(replicas 1 2 3)

@@ -60,6 +60,8 @@ TEST(evidence, is_weighed_in_order) {
            {"and the other damaged", {by::lost, good}, {0, rot}, {good, good}},
            {"a recorded checksum", {by::checksum, good}, {rot, good}, {}, {proven}},
            {"a recorded majority", {by::record, good}, {rot, good}, {}, {outvoted}},
+           {"and more rot since", {by::record, good}, {rot, 17, good}, {}, {outvoted}},
+           {"which may be a write", {by::ambiguous}, {19, 17, good}, {}, {outvoted}},
            {"a verdict outlasts a write", {by::record, newer}, {17, newer}, {}, {proven}},
            {"and beats the majority", {by::record, newer}, {17, newer, 17}, {}, {proven}},
            {"but not the choice", {by::choice, rot}, {rot, good}, {}, {outvoted}, {}, local_id},
