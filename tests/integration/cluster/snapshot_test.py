@@ -34,13 +34,19 @@ def sent_bytes(node):
 
 
 class Snapshots(Case):
+    def append_entries(self, node, count):
+        """Deletes a key that does not exist, because puts would share their log entries."""
+        wanted = node.ok("cluster", "status")["commit_index"] + count
+        lines = (json.dumps({"cmd": "kv delete absent"}) + "\n") * 1000
+        for _ in range(count // 1000):
+            subprocess.run([BIN, "ctl", "--connect", node.address, "--timeout", "60", "--jsonl"], input=lines,
+                           text=True, stdout=subprocess.DEVNULL, env=environment(), check=True)
+        self.assertGreaterEqual(node.ok("cluster", "status")["commit_index"], wanted)
+
     def grow(self, cluster, megabytes=4):
         """Writes enough entries that a new node needs a snapshot, and `megabytes` of incompressible state."""
         node = cluster.leader()
-        while node.ok("cluster", "status")["commit_index"] < KEPT_ENTRIES + 1000:
-            code, out, err = run("bench", "kv", "--connect", node.address, "--clients", "64",
-                                 "--value-bytes", "64", "--keys", "500", "--seconds", "1", "-o", "json")
-            self.assertEqual((code, json.loads(out)["errors"]), (0, 0), err)
+        self.append_entries(node, KEPT_ENTRIES + 1000)
         rng = random.Random(SEED)
         for i in range(megabytes * 17):  # hex has four bits per character, so each compresses to 60 KB
             node.ok("kv", "put", f"large{i}", rng.randbytes(60_000).hex())
@@ -124,14 +130,14 @@ class Snapshots(Case):
 
     def test_a_node_becomes_a_voter_while_the_leader_is_saturated(self):
         cluster = self.steady_cluster(2)
+        self.append_entries(cluster.leader(), 2 * KEPT_ENTRIES)
         command = [BIN, "bench", "kv", "--connect", ",".join(n.address for n in cluster), "--clients", "256",
                    "--seconds", "150", "-o", "json"]
         load = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=environment())
         self.addCleanup(load.wait)
         self.addCleanup(load.kill)
         start = cluster.ok("cluster", "status")["commit_index"]
-        eventually("the leader is saturated",
-                   lambda: cluster.ok("cluster", "status")["commit_index"] > start + 2 * KEPT_ENTRIES)
+        eventually("the leader is saturated", lambda: cluster.ok("cluster", "status")["commit_index"] > start + 200)
         cluster.add()
         cluster.wait_voters()
         self.assertIsNone(load.poll(), "the load must still be running")
