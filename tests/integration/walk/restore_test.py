@@ -110,17 +110,18 @@ class Episode:
         for tenant, name in self.rig.vms():
             for command in ("resume", "start"):
                 self.rig.run("vm", command, name, "--tenant", tenant)
-        last, since = None, 0
+        vms, last, since = {}, None, 0
 
         def are_settled():
-            nonlocal last, since
-            now = {key: (vm["phase"], vm["reason"]) for key, vm in self.rig.vms().items() if vm["phase"] != "running"}
+            nonlocal vms, last, since
+            vms = self.rig.vms()
+            now = {key: (vm["phase"], vm["reason"]) for key, vm in vms.items() if vm["phase"] != "running"}
             if now != last or any(not why or "up to a minute" in why for _, why in now.values()):
                 last, since = now, time.monotonic()
             return not now or time.monotonic() > since + 6
 
         eventually(lambda: f"each VM runs, or waits with a reason: {last}", are_settled, 120)
-        return self.rig.vms()
+        return vms
 
     def of_running_vm(self, vm):
         for disk in vm["disks"]:
